@@ -116,18 +116,21 @@ async def test_a_definite_failure_is_an_error_with_the_servers_message_in_a_brie
     assert (line(result)["state"], result.is_error, result.content[1].text) == ("FAILED", True, "No such folder")
 
 
-@pytest.mark.parametrize("brief", [False, True])
-async def test_content_blocks_reach_the_client_as_blocks(desk, upstream, brief):
+async def test_content_blocks_reach_the_client_as_blocks(desk, upstream):
     image = {"type": "image", "data": base64.b64encode(random.Random(1).randbytes(1_200_000)).decode()}
     link = {"type": "resource_link", "name": "page", "uri": "file:///page.html"}
     sent = [{"type": "text", "text": "Took it"}, image | {"mimeType": "image/png"}, link]
     upstream.answer_with(*sent, structuredContent={"content": sent})
-    async with desk.serving(), HttpGateway(desk.home).running() as gateway, gateway.client(brief=brief) as client:
-        await desk.approve(status := await propose(client, "notes_save", {}))
-        for result in (await client.call_tool("query_notes_look", {"arguments": {}}), await until_done(client, status)):
-            first, *blocks = (each.model_dump(by_alias=True, exclude_none=True) for each in result.content)
-            assert blocks == (sent if brief else sent[1:])
-            assert len(first["text"]) + len(json.dumps(result.structured_content)) < 4_000
+    async with desk.serving() as agent, HttpGateway(desk.home).running() as gateway:
+        status = await agent.run("notes_save", {})
+        for brief in (False, True):
+            async with gateway.client(brief=brief) as client:
+                read = await client.call_tool("query_notes_look", {"arguments": {}})
+                written = await until_done(client, status)
+            for result in (read, written):
+                first, *blocks = (each.model_dump(by_alias=True, exclude_none=True) for each in result.content)
+                assert blocks == (sent if brief else sent[1:])
+                assert len(first["text"]) + len(json.dumps(result.structured_content)) < 4_000
     assert len((await desk.asks("status", status["command_id"])).stdout) < 10_000
 
 

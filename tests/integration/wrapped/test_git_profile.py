@@ -42,7 +42,7 @@ def start_conflict(repository):
     assert subprocess.run(["git", "-C", repository, "merge", "other"], capture_output=True, check=False).returncode
 
 
-async def test_staging_is_the_point_of_no_return_where_unstaging_would_lose_something(desk, folder):
+async def test_staging_is_final_where_unstaging_would_lose_something_or_a_commit_follows(desk, folder):
     async with serving(desk) as agent:
         start_conflict(merging := new_repository(folder / "merging"))
         calls = [write(merging / "app.ini", "workers = 5\n"), on(merging, "add", files=["app.ini"]), failing(merging)]
@@ -64,6 +64,16 @@ async def test_staging_is_the_point_of_no_return_where_unstaging_would_lose_some
         assert (promises(agent), (await undo(agent, done))["code"]) == (["final"], "not_undoable")
         assert status(intended) == [" A a", "A  b"]
 
+        committed = new_repository(folder / "app")
+        calls = [
+            write(committed / "app.ini", "workers = 8\n"),
+            on(committed, "add", files=["app.ini"]),
+            on(committed, "commit", message="More workers"),
+        ]
+        refused = await undo(agent, await plan(agent, "Commit", calls))
+        assert (refused["code"], status(committed)) == ("not_undoable", [])
+        assert 'Call 3 (Commit "More workers" in app) cannot be undone, and it prevents' in refused["fix"]
+
 
 async def test_a_plan_with_a_switch_and_staging_is_rolled_back_after_an_ordinary_error(desk, folder):
     repository = new_repository(folder / "app")
@@ -77,20 +87,6 @@ async def test_a_plan_with_a_switch_and_staging_is_rolled_back_after_an_ordinary
             assert (failed["state"], failed["calls"]) == ("FAILED", {"UNDONE": "1-2", "FAILED": "3"})
         assert (await undo(agent, await plan(agent, "Both", start)))["state"] == "SUCCESS"
     assert (git(repository, "branch", "--show-current"), status(repository)) == (branch, ["?? a"])
-
-
-async def test_the_undo_of_a_plan_names_the_commit_that_prevents_it(desk, folder):
-    repository = new_repository(folder / "app")
-    calls = [
-        write(repository / "app.ini", "workers = 8\n"),
-        on(repository, "add", files=["app.ini"]),
-        on(repository, "commit", message="More workers"),
-    ]
-    async with serving(desk) as agent:
-        refused = await undo(agent, await plan(agent, "Commit", calls))
-    assert refused["code"] == "not_undoable"
-    assert 'Call 3 (Commit "More workers" in app) cannot be undone, and it prevents' in refused["fix"]
-    assert status(repository) == []
 
 
 async def test_staging_is_undone_whatever_an_external_diff_program_prints(desk, folder):

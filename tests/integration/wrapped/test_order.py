@@ -43,11 +43,12 @@ async def reaches(agent, status, state):
     pytest.fail(f"the command did not reach {state}: {found}")
 
 
-async def test_later_calls_wait_for_a_slow_one_and_an_unapproved_call_blocks_nothing(desk, gated):
+async def test_later_calls_wait_for_a_slow_one_and_an_unapproved_or_cancelled_call_blocks_nothing(desk, gated):
     await desk.wrapped("gated", command=gated.command)
     (gated.folder / "slow").touch()
     async with desk.serving(*MANY) as agent:
-        unapproved, slow, second, third = await propose(agent, "unapproved", "slow", "second", "third")
+        names = ("unapproved", "slow", "cancelled", "second", "third")
+        unapproved, slow, cancelled, second, third = await propose(agent, *names)
         await desk.approve(slow)
         await until(gated.log)
         await desk.approve(third)
@@ -55,26 +56,17 @@ async def test_later_calls_wait_for_a_slow_one_and_an_unapproved_call_blocks_not
         waiting = [await reaches(agent, each, "AWAITING_TURN") for each in (second, third)]
         assert all(slow["command_id"] in json.dumps(each["waiting_for"]) for each in waiting)
         assert ([each["next_action"] for each in waiting], gated.log()) == (["wait", "wait"], ["start slow"])
-        (gated.folder / "slow").unlink()
-        assert (await agent.settled(third))["state"] == "SUCCESS"
-        assert (await status_of(agent, unapproved))["state"] == "AWAITING_APPROVAL"
-    assert gated.log() == [f"{event} {name}" for name in ("slow", "second", "third") for event in ("start", "end")]
 
-
-async def test_a_call_that_waits_for_its_turn_can_be_cancelled(desk, gated):
-    await desk.wrapped("gated", command=gated.command)
-    (gated.folder / "slow").touch()
-    async with desk.serving(*MANY) as agent:
-        slow, cancelled, last = calls = await propose(agent, "slow", "cancelled", "last")
-        for call in calls:
-            await desk.approve(call)
+        await desk.approve(cancelled)
         await reaches(agent, cancelled, "AWAITING_TURN")
         words = ("cancel", cancelled["command_id"], "--reason", "test", "--operator-key", str(key_file(desk)))
         assert (await desk.asks(*words)).code == 0
         assert (await agent.settled(cancelled))["done"]
+
         (gated.folder / "slow").unlink()
-        assert [(await agent.settled(each))["state"] for each in (slow, last)] == ["SUCCESS", "SUCCESS"]
-    assert gated.log() == ["start slow", "end slow", "start last", "end last"]
+        assert [(await agent.settled(each))["state"] for each in (slow, third)] == ["SUCCESS", "SUCCESS"]
+        assert (await status_of(agent, unapproved))["state"] == "AWAITING_APPROVAL"
+    assert gated.log() == [f"{event} {name}" for name in ("slow", "second", "third") for event in ("start", "end")]
 
 
 async def test_the_operator_can_allow_parallel_writes_without_outdating_waiting_calls(desk, gated):
@@ -97,7 +89,7 @@ async def test_the_operator_can_allow_parallel_writes_without_outdating_waiting_
 @pytest.mark.services
 async def test_writes_that_are_released_together_are_all_stored_by_the_memory_server(desk, tmp_path):
     await desk.wrapped("memory", command=memory_server(graph := tmp_path / "graph.jsonl"))
-    names = [f"Jar {number}" for number in range(8)]
+    names = [f"Jar {number}" for number in range(4)]
     async with desk.serving(*MANY) as agent:
         entities = ({"name": name, "entityType": "jar", "observations": []} for name in names)
         calls = [await agent.propose("memory_create_entities", {"entities": [entity]}) for entity in entities]

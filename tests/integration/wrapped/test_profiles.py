@@ -45,10 +45,16 @@ def tables(desk, name="files"):
     return tomllib.loads((desk.home / f"intents/{name}.toml").read_text())["tools"]
 
 
-async def test_an_overwrite_has_a_diff_and_does_not_replace_a_later_edit(desk, notes):
-    (file := notes / "budget.md").write_text("Rent 219\nFood 80\n")
-    await desk.wrapped("files", command=[FILES(), notes])
+async def test_a_write_is_verified_by_one_read_has_a_diff_and_does_not_replace_a_later_edit(desk, notes, relay):
+    file = notes / "budget.md"
+    (relay / "stall").write_text("null")
+    await desk.wrapped("files", command=[sys.executable, HERE / "stalling_relay.py", relay, FILES(), notes])
     async with serving(desk) as agent:
+        done = await agent.run(*write(file, "Rent 219\nFood 80\n"))
+        calls = [json.loads(line)[0] for line in (relay / "calls").read_text().splitlines()]
+        before = ["read_text_file"] * 3  # for the diff, for a restore, and just before the write
+        assert (done["verified"], calls) == (True, [*before, "write_file", "read_text_file"])
+
         proposed = await agent.propose(*write(file, "Rent 2190\nFood 80\n"))
         diff = (await desk.asks("approve", proposed["command_id"], "--show")).document["diff"]
         assert ("-Rent 219" in diff, "+Rent 2190" in diff, "Overwrite budget.md" in proposed["say_to_user"]) == (
@@ -60,16 +66,6 @@ async def test_an_overwrite_has_a_diff_and_does_not_replace_a_later_edit(desk, n
         ended = await agent.settled(proposed)
     assert (ended["state"], ended["error_code"]) == ("FAILED", "current_value_changed")
     assert file.read_text() == "Rent 219\nFood 80\nMine\n"
-
-
-async def test_a_write_is_verified_by_the_one_read_that_follows_it(desk, notes, relay):
-    (relay / "stall").write_text("null")
-    await desk.wrapped("files", command=[sys.executable, HERE / "stalling_relay.py", relay, FILES(), notes])
-    async with serving(desk) as agent:
-        done = await agent.run(*write(notes / "new.md", "x"))
-    calls = [json.loads(line)[0] for line in (relay / "calls").read_text().splitlines()]
-    before = ["read_text_file"] * 3  # for the diff, for a restore, and just before the write
-    assert (done["verified"], calls) == (True, [*before, "write_file", "read_text_file"])
 
 
 async def test_calls_on_one_file_that_are_approved_together_all_succeed_in_order(desk, notes):

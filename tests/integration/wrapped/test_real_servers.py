@@ -113,8 +113,8 @@ async def test_a_worker_that_is_killed_during_a_commit_does_not_commit_again(des
     at, message = {"repo_path": str(repository)}, {"message": "More workers"}
     (repository / "app.ini").write_text("workers = 8\n")
     (relay / "hang").touch()
+    git(repository, "add", "app.ini")
     async with desk.serving() as agent:
-        await agent.run("git_add", at | {"files": ["app.ini"]})
         commit = await agent.propose("git_commit", at | message)
     await desk.approve(commit)
     with running([sys.executable, "-m", "server", "worker", "--home", desk.home], cwd=ROOT) as worker:

@@ -193,36 +193,29 @@ async def test_an_edit_that_was_changed_again_cannot_be_ruled_absent(desk, notes
     assert (notes / "a-edit").read_text() == "budget for 2027\nby a person\n"
 
 
-async def test_a_call_that_would_change_nothing_or_follows_a_known_write_still_waits_for_approval(desk, notes):
+async def test_an_undo_that_ran_is_adopted_and_calls_that_did_not_run_still_wait(desk, notes):
+    """These wait: another undo, a write that would change nothing, and one that follows a known write."""
     (notes / "same").write_text("same\n")
     (notes / "twice").write_text("first\n")
     async with serving(desk) as agent:
         calls = (write(notes / "same", "same\n"), write(notes / "twice", "2nd\n"), write(notes / "twice", "3rd\n"))
         unchanged, second, third = [await agent.propose(*call) for call in calls]
         assert (await approved(agent, second))["state"] == "SUCCESS"
-        back_up(desk)
-    async with restored(desk) as agent:
-        await reaches(agent, unchanged, "AWAITING_APPROVAL")
-        third = await reaches(agent, third, "AWAITING_APPROVAL")
-        await operator(desk, "freeze", "off")
-        assert (await approved(agent, third))["state"] == "SUCCESS"
-    assert (notes / "twice").read_text() == "3rd\n"
-
-
-async def test_an_undo_that_ran_is_adopted_and_another_still_waits(desk, notes):
-    async with serving(desk) as agent:
         done = [await agent.run(*call) for call in file_calls(notes, "a")[:2]]
         asked = [await agent.send("propose_undo", {"command_id": each["command_id"]}) for each in done]
-        ran, waiting = [await agent.settled(each) for each in asked]
+        ran, other_undo = [await agent.settled(each) for each in asked]
         back_up(desk)
         assert (await approved(agent, ran))["state"] == "SUCCESS"
+
     async with restored(desk) as agent:
         await reaches(agent, ran, "SUCCESS")
-        waiting = await reaches(agent, waiting, "AWAITING_APPROVAL")
+        await reaches(agent, unchanged, "AWAITING_APPROVAL")
+        waiting = [await reaches(agent, each, "AWAITING_APPROVAL") for each in (third, other_undo)]
         await operator(desk, "freeze", "off")
-        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+        assert [(await approved(agent, each))["state"] for each in waiting] == ["SUCCESS"] * 2
         assert await reviews(desk) == {}
-    assert set(contents(notes).values()) == {"budget\n"}
+    as_before = dict.fromkeys(("a-edit", "a-write", "a-move"), "budget\n")
+    assert contents(notes) == as_before | {"same": "same\n", "twice": "3rd\n"}
 
 
 async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_ran(desk, notes):

@@ -27,12 +27,15 @@ def is_refused_as_changed(status):
     return status["state"] == "FAILED" and "changed_since" in json.dumps(status["problems"])
 
 
-async def test_an_edit_of_any_file_refuses_the_whole_undo(desk, notes):
+async def test_an_edit_of_any_file_or_a_missing_folder_refuses_the_whole_undo(desk, notes):
     for folder in ("x", "y", "p"):
         (notes / folder).mkdir()
         (notes / folder / "index.md").write_text("old")
+    (notes / "inbox").mkdir()
+    (notes / "inbox/a.md").write_text("a")
     start = contents(notes)
     calls = [
+        move(notes / "inbox/a.md", notes / "a.md"),
         *(write(notes / folder / "index.md", "new") for folder in ("x", "y", "p")),
         move(notes / "p", notes / "q"),
         move(notes / "q", notes / "y/r"),
@@ -45,6 +48,12 @@ async def test_an_edit_of_any_file_refuses_the_whole_undo(desk, notes):
             assert is_refused_as_changed(await undo(agent, done))
             assert contents(notes) == before
             edited.write_text("new")
+
+        (notes / "inbox").rmdir()  # a.md cannot move back
+        before = contents(notes)
+        assert is_refused_as_changed(await undo(agent, done))
+        assert contents(notes) == before
+        (notes / "inbox").mkdir()
 
         waiting = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
         (notes / "x/index.md").write_text("mine")
@@ -70,19 +79,6 @@ async def test_a_new_folder_in_the_place_of_a_moved_one_is_the_point_of_no_retur
     assert refused["code"] == "not_undoable"
     assert "prevents the undo of call 2" in refused["fix"]
     assert contents(notes) == {"archive/logs/a.log": b"a"}
-
-
-async def test_an_undo_does_not_start_if_a_file_cannot_move_back_into_its_folder(desk, notes):
-    (notes / "inbox").mkdir()
-    (notes / "inbox/a.md").write_text("a")
-    async with serving(desk) as agent:
-        done = await plan(agent, "File", [move(notes / "inbox/a.md", notes / "a.md"), write(notes / "b.md", "b")])
-        (notes / "inbox").rmdir()
-        assert is_refused_as_changed(await undo(agent, done))
-        assert contents(notes) == {"a.md": b"a", "b.md": b"b"}
-        (notes / "inbox").mkdir()
-        assert (await undo(agent, done))["state"] == "SUCCESS"
-    assert contents(notes) == {"inbox/a.md": b"a"}
 
 
 async def test_the_changes_of_later_calls_are_told_from_a_persons_edit(desk, tmp_path):
