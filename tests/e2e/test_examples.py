@@ -40,7 +40,7 @@ class Deployment:
         )
         engine = "[engine]\nlease_s = 3\nrenew_s = 0.5\nsweep_s = 0.05\n"
         self.desk.settings.write_text(self.desk.settings.read_text().partition("[site.blog]")[0] + engine)
-        assert self.desk.remit("migrate").code == 0
+        self.desk.create_journal()
 
     def enable(self, example, **settings):
         file = EXAMPLES / example

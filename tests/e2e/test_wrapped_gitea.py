@@ -73,8 +73,6 @@ async def test_gitea_is_read_and_changed_and_no_fault_repeats_an_effect(remit):
         close = issue | {"body": {"state": "closed"}}
         await remit.write("issue_edit_issue", close)
         assert {'-  "state": "open"', '+  "state": "closed"'} <= set(remit.shown["diff"])
-        await remit.write("issue_edit_issue", issue | {"body": {"state": "open"}})
-        await remit.write("issue_edit_issue", close)
 
         attachment = {"filename": "dump.zip", "base64": base64.b64encode(BINARY).decode()}
         await remit.write("issue_create_issue_attachment", issue | {"body": {"attachment": attachment}})

@@ -28,24 +28,24 @@ DENIED = json.dumps({"kind": "Status", "message": "a policy denied it"}).encode(
 
 
 class WriteProxy(FaultProxy):
-    """Speaks TLS to the API server, and applies a fault to the write with a given number."""
+    """Speaks TLS to the API server, and applies faults to the writes with given numbers."""
 
     def __init__(self, cluster):
         super().__init__(cluster.server)
         self._tls = ssl.create_default_context(cafile=cluster.ca_file)
-        self.expect(0, None)
+        self.expect({})
 
-    def expect(self, number, armed):
-        self._countdown = number
-        self._fault = armed
+    def expect(self, faults):
+        self._writes = 0
+        self._faults_by_write = faults
         self._seen.clear()
 
     def stored_writes(self):
         return sum(_is_write(each.line) and each.status == 200 for each in self.seen)
 
     def _take(self, line):
-        self._countdown -= _is_write(line)
-        return self._fault if _is_write(line) and self._countdown == 0 else None
+        self._writes += _is_write(line)
+        return self._faults_by_write.get(self._writes) if _is_write(line) else None
 
     def _forward(self, request):
         head, _, body = request.partition(b"\r\n\r\n")
@@ -132,7 +132,7 @@ def state(shop):
 async def test_a_failure_is_rolled_back(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
         for position in POSITIONS:
-            proxy.expect(position, Armed(fault=Fault.ANSWER_BEFORE, match="", status=403, body=DENIED))
+            proxy.expect({position: Armed(fault=Fault.ANSWER_BEFORE, match="", status=403, body=DENIED)})
             ended = await agent.settled(await approve_plan(agent, str(position)))
             assert (ended["state"], "a policy denied it" in message(ended)) == ("FAILED", True)
             assert state(shop) == (2, "web:0", "0")
@@ -140,17 +140,21 @@ async def test_a_failure_is_rolled_back(desk, shop, proxy, worker):
 
 async def test_a_lost_message_needs_no_person(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
-        for fault, position in [*((Fault.DROP_AFTER, each) for each in POSITIONS), (Fault.RESET_BEFORE, 3)]:
-            label = f"{fault.value}{position}"
-            proxy.expect(position, Armed(fault=fault, match=""))
+        for position in POSITIONS:
+            label = str(position)
+            answered = position + 1 if position >= 3 else position  # the third request is lost and sent again
+            proxy.expect(
+                {3: Armed(fault=Fault.RESET_BEFORE, match=""), answered: Armed(fault=Fault.DROP_AFTER, match="")}
+            )
             assert (await agent.settled(await approve_plan(agent, label)))["state"] == "SUCCESS"
             assert (state(shop), proxy.stored_writes()) == ((2, f"web:{label}", label), 4)
+            assert {each.fault for each in proxy.seen} >= {Fault.RESET_BEFORE, Fault.DROP_AFTER}
 
 
 async def test_a_worker_killed_during_a_write_finishes_the_plan(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
         for position in POSITIONS:
-            proxy.expect(position, Armed(fault=Fault.DELAY_BEFORE, match="", meanwhile=worker.kill))
+            proxy.expect({position: Armed(fault=Fault.DELAY_BEFORE, match="", meanwhile=worker.kill)})
             running = await approve_plan(agent, str(position))
             await worker.restart_once_killed()
             ended = await agent.settled(running)

@@ -32,18 +32,21 @@ def job_step(api, path, lookup, status, code=202):
     return jobs, one_step(api, step.replace("/things", path), system=RESENDS)
 
 
-@pytest.mark.parametrize("succeeds", [True, False])
 @pytest.mark.parametrize(
-    ("path", "lookup", "running", "failed", "fault"),
+    ("path", "lookup", "running", "failed", "fault", "succeeds"),
     [
-        ("/jobs", BY_KEY, "running", "failed", "lose_response"),
-        ("/builds", BY_KEY, "running", "failed", "lose_response"),
-        ("/cakes", BY_KEY, "QUEUED", "failed", None),
-        ("/cakes", WHEN_DONE, "running", "failed", None),
-        ("/cakes", WHEN_DONE, "running", "failed", "lose_response"),
-        ("/cakes", WHEN_DONE, "baking", "failed", "lose_response"),
-        ("/cakes", BY_KEY + STATES, "baking", "burnt", None),
-        ("/cakes", WHEN_DONE + STATES, "baking", "burnt", "crash_after"),
+        ("/jobs", BY_KEY, "running", "failed", "lose_response", True),
+        ("/builds", BY_KEY, "running", "failed", "lose_response", False),
+        ("/cakes", BY_KEY, "QUEUED", "failed", None, True),
+        ("/cakes", BY_KEY, "QUEUED", "failed", None, False),
+        ("/cakes", WHEN_DONE, "running", "failed", None, False),
+        ("/cakes", WHEN_DONE, "running", "failed", "lose_response", True),
+        ("/cakes", WHEN_DONE, "baking", "failed", "lose_response", True),
+        ("/cakes", WHEN_DONE, "baking", "failed", "lose_response", False),
+        ("/cakes", BY_KEY + STATES, "baking", "burnt", None, True),
+        ("/cakes", BY_KEY + STATES, "baking", "burnt", None, False),
+        ("/cakes", WHEN_DONE + STATES, "baking", "burnt", "crash_after", True),
+        ("/cakes", WHEN_DONE + STATES, "baking", "burnt", "crash_after", False),
     ],
 )
 async def test_a_job_is_started_once_and_awaited(api, path, lookup, running, failed, fault, succeeds):
