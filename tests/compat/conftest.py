@@ -1,10 +1,14 @@
 """Provides the source of each release, so that tests compare with what it really does."""
 
+import json
+import os
 import subprocess
+import sys
 
 import pytest
 
 from tests.conftest import unavailable
+from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 
 PACKAGES = ("server", "capabilities", "execution", "adapters")
@@ -18,8 +22,23 @@ RELEASES = {
 
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request, tmp_path_factory):
+    return unpacked(request.param, tmp_path_factory)
+
+
+def run_with(source, script, *arguments, **options):
+    """Run a script of this folder on the Remit in `source`. As a module, it is forked with that Remit imported."""
+    command = [sys.executable, "-P", "-m", f"tests.compat.{script}", *arguments]
+    variables = environment(PYTHONPATH=f"{source}{os.pathsep}{ROOT}")
+    return subprocess.run(command, env=variables, capture_output=True, text=True, **options)
+
+
+def printed_json(done):
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
+def unpacked(commit, tmp_path_factory):
     """A folder with a release's packages, named after its commit. It is kept, with its compiled bytecode."""
-    commit = request.param
     folder = tmp_path_factory.getbasetemp() / "releases" / commit
     if folder.exists():
         return folder

@@ -1,7 +1,8 @@
 """Prints the public interface of whichever Remit is on PYTHONPATH, as JSON.
 
-Usage: python surface.py RELEASE_FOLDER. The release's source decides which modules and names are inspected, so this
-script uses the release's import paths.
+Usage: python surface.py < OUTLINES. The input is a JSON list with the `outline_of` each release, and the output has one
+interface for each. An outline decides which modules and names are inspected, so this script uses the release's import
+paths.
 """
 
 import ast
@@ -12,19 +13,13 @@ import importlib
 import inspect
 import json
 import sys
-from pathlib import Path
 
 import pydantic
 import typer.main
 
 
-@functools.cache
-def statements(file):
-    return ast.parse(file.read_text()).body
-
-
-def defined_names(file):
-    for node in statements(file):
+def defined_names(statements):
+    for node in statements:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             yield node.name
         elif isinstance(node, ast.AnnAssign):
@@ -32,6 +27,12 @@ def defined_names(file):
         elif isinstance(node, ast.Assign) and not ast.unparse(node.value).startswith("TypeVar("):
             names = [part.id for part in ast.walk(node.targets[0]) if isinstance(part, ast.Name)]
             yield from ast.literal_eval(node.value) if names == ["__all__"] else names
+
+
+def imports(statements):
+    for node in statements:
+        if isinstance(node, ast.ImportFrom):
+            yield from ((node.module, alias.name) for alias in node.names if alias.asname is None)
 
 
 def parameters(value):
@@ -60,28 +61,37 @@ def is_private(path):
     return any(part.startswith("_") for part in path.split("."))
 
 
-def public_modules(release):
+def outline_of(release):
+    """Read from a release's source what each of its public modules defines and imports."""
+    outline = {"packages": [folder.name for folder in release.iterdir()], "defined": {}, "imported": {}}
     for file in sorted(release.rglob("*.py")):
         path = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
         if "migrations" not in file.parts and not (is_private(path) and (release / "_remit").exists()):
-            yield path, file, importlib.import_module(path)
+            outline["defined"][path], outline["imported"][path] = names_in(file.read_text())
+    return outline
 
 
-def public_values(release):
-    for path, file, module in public_modules(release):
-        for name in defined_names(file):
+@functools.cache
+def names_in(source):
+    statements = ast.parse(source).body
+    return [*defined_names(statements)], [*imports(statements)]
+
+
+def public_values(outline):
+    for path, names in outline["defined"].items():
+        module = importlib.import_module(path)
+        for name in names:
             if not name.startswith("_") and hasattr(module, name):
                 yield f"{path}:{name}", getattr(module, name)
 
 
-def imported_names(release, values):
+def imported_names(outline, values):
     """Yield the public definitions that a module imports from another, because a program can import them from both."""
-    for path, file, module in public_modules(release):
-        for node in statements(file):
-            for alias in node.names if isinstance(node, ast.ImportFrom) else ():
-                origin = f"{node.module}:{alias.name}"
-                if alias.asname is None and origin in values and hasattr(module, alias.name):
-                    yield f"{path} {origin}"
+    for path, imported in outline["imported"].items():
+        module = importlib.import_module(path)
+        for origin, name in imported:
+            if f"{origin}:{name}" in values and hasattr(module, name):
+                yield f"{path} {origin}:{name}"
 
 
 def flags(command, path):
@@ -92,9 +102,9 @@ def flags(command, path):
         yield from flags(subcommand, f"{path} {name}")
 
 
-def surface(release):
-    packages = {"remit", "_remit", *(folder.name for folder in release.iterdir())}
-    values = dict(public_values(release))
+def surface(outline):
+    packages = {"remit", "_remit", *outline["packages"]}
+    values = dict(public_values(outline))
     names = {name: parameters(value) for name, value in values.items()}
     codes, fields = [], []
     for name, cls in values.items():
@@ -110,7 +120,7 @@ def surface(release):
     command = typer.main.get_command(importlib.import_module("server.cli.main").app)
     return {
         "names": names,
-        "imports": [*imported_names(release, values)],
+        "imports": [*imported_names(outline, values)],
         "codes": codes,
         "fields": fields,
         "routes": routes,
@@ -120,5 +130,5 @@ def surface(release):
 
 if __name__ == "__main__":
     gc.disable()  # nearly everything that is built here is kept
-    print(json.dumps(surface(Path(sys.argv[1]))))
+    print(json.dumps([surface(outline) for outline in json.load(sys.stdin)]))
     gc.freeze()  # or it would be scanned at exit

@@ -1,15 +1,12 @@
 """A command finishes on the definition that it started with, so a released definition must not change."""
 
 import functools
-import json
-import subprocess
-import sys
 
 import pytest
 
+from tests.compat.conftest import printed_json, run_with
 from tests.compat.test_released_home import ReleasedHome, add_documented_refund
 from tests.compat.test_released_wrapped_home import wrap_with
-from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -18,10 +15,7 @@ pytestmark = pytest.mark.xdist_group("compat")
 
 @functools.cache
 def definitions_of(source, *home):
-    command = [sys.executable, ROOT / "tests/compat/definitions.py", *home]
-    done = subprocess.run(command, env=environment(PYTHONPATH=str(source)), capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
+    return printed_json(run_with(source, "definitions", *home))
 
 
 def changes(released, current):

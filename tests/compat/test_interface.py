@@ -8,21 +8,32 @@ import sys
 import pytest
 
 from _remit._moved import MOVED
+from tests.compat.conftest import RELEASES, printed_json, run_with, unpacked
+from tests.compat.surface import outline_of
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 
 pytestmark = pytest.mark.xdist_group("compat")
 
 
-@pytest.fixture(scope="module")
-def surfaces(release):
-    def of(source):
-        command = [sys.executable, "-W", "error", ROOT / "tests/compat/surface.py", release]
-        done = subprocess.run(command, env=environment(PYTHONPATH=str(source)), capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
+@pytest.fixture(scope="session")
+def outlines(tmp_path_factory):
+    return {commit: outline_of(unpacked(commit, tmp_path_factory)) for commit in RELEASES}
 
-    return of(release), of(ROOT)
+
+@pytest.fixture(scope="session")
+def current_surfaces(outlines):
+    """Today's interface under the names of each release. The process starts cold, because no import may warn."""
+    command = [sys.executable, "-W", "error", ROOT / "tests/compat/surface.py"]
+    wanted = json.dumps([*outlines.values()])
+    done = subprocess.run(command, input=wanted, env=environment(), capture_output=True, text=True)
+    return dict(zip(outlines, printed_json(done), strict=True))
+
+
+@pytest.fixture(scope="module")
+def surfaces(release, outlines, current_surfaces):
+    (released,) = printed_json(run_with(release, "surface", input=json.dumps([outlines[release.name]])))
+    return released, current_surfaces[release.name]
 
 
 @pytest.mark.parametrize("kind", ["names", "codes", "fields", "routes", "flags"])

@@ -1,26 +1,16 @@
 """A move to PostgreSQL that 0.2.0 left before its last commit ends with today's schema."""
 
-import subprocess
-import sys
-
 import pytest
 from sqlalchemy import inspect
 
 from execution.store import schema
 from execution.store.engine import database_url, writer_engine
 from execution.store.opening import HEAD, VERSION_TABLE
+from tests.compat.conftest import run_with
 from tests.compat.test_released_home import ReleasedHome
 from tests.desk import Desk
 
 pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
-MOVE_WITHOUT_LAST_COMMIT = """
-import os, sys
-from execution.store.transfer import JournalTransfer
-from server.cli.main import run
-
-JournalTransfer.activate = lambda transfer: os._exit(9)
-run(["move-to-postgresql", sys.argv[1], "--home", sys.argv[2]])
-"""
 
 
 @pytest.mark.parametrize("release", ["edee107"], indirect=True)
@@ -29,8 +19,7 @@ def test_the_copy_gets_the_migrations_that_it_lacks(release, tmp_path, postgres_
     old = ReleasedHome(tmp_path / "home", release)
     new = Desk(old.path)
     assert old.remit("init", "--operator", "olivia").code == 0
-    command = [sys.executable, "-P", "-c", MOVE_WITHOUT_LAST_COMMIT, postgres_url, old.path]
-    assert subprocess.run(command, env=old.variables, capture_output=True).returncode == 9
+    assert run_with(release, "unfinished_move", postgres_url, "--home", old.path).returncode == 9
 
     engine = writer_engine(database_url(postgres_url))
     try:
