@@ -8,9 +8,22 @@ import pytest
 from tests.conformance.beds import Bed, real_bed, sandbox_bed
 from tests.conformance.repositories import RepositoryBed, emulated_repository, sandbox_repository
 from tests.services import WordPress
+from tests.unit.execution.store.postgres import empty_journal, fresh_database
 
 EMULATOR = pytest.param("emulator", marks=[pytest.mark.services, pytest.mark.xdist_group("github_emulator")])
 REAL = pytest.param("real", marks=[pytest.mark.services, pytest.mark.xdist_group("wordpress")])
+
+
+@pytest.fixture(scope="session")
+def reused_database(postgres: str) -> str:
+    return fresh_database(postgres, "reused_journal")
+
+
+@pytest.fixture
+def journal_url(reused_database: str) -> str:
+    """The URL of an empty journal in PostgreSQL. A test that changes more than rows needs `postgres_url` instead."""
+    empty_journal(reused_database)
+    return reused_database
 
 
 @pytest.fixture(params=["sandbox", REAL])

@@ -30,8 +30,8 @@ WAIT_S = 120
 
 
 @pytest.fixture
-async def store(postgres_url):
-    found = await asyncio.to_thread(open_store, postgres_url)
+async def store(journal_url):
+    found = await asyncio.to_thread(open_store, journal_url)
     yield found
     await found.close()
 
@@ -93,14 +93,14 @@ async def test_text_that_cannot_be_stored_fails_only_its_own_job(store):
 
 
 @pytest.mark.parametrize("query", ["compiled", "sqlalchemy", "error caught"])
-async def test_a_read_that_needs_more_than_was_read_ahead_still_sees_one_snapshot(store, postgres_url, query):
+async def test_a_read_that_needs_more_than_was_read_ahead_still_sees_one_snapshot(store, journal_url, query):
     await accept(store, "cmd_1")
     runs = []
 
     def read(conn):
         first = registry.find(conn, "cmd_1").claim_count
         if not runs:
-            with psycopg.connect(postgres_url, autocommit=True) as rival:
+            with psycopg.connect(journal_url, autocommit=True) as rival:
                 rival.execute("UPDATE commands SET claim_count = 7")
         runs.append(first)
         if query == "sqlalchemy":

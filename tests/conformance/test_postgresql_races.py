@@ -58,14 +58,14 @@ async def stores_on(url, count):
 
 
 @pytest.fixture
-async def stores(postgres_url):
-    async with stores_on(postgres_url, 4) as found:
+async def stores(journal_url):
+    async with stores_on(journal_url, 4) as found:
         yield found
 
 
 @pytest.fixture
-def admin(postgres_url):
-    with psycopg.connect(postgres_url, autocommit=True) as conn:
+def admin(journal_url):
+    with psycopg.connect(journal_url, autocommit=True) as conn:
         yield conn
 
 
@@ -111,6 +111,11 @@ async def is_blocked(admin, future):
 
 def revoke(conn):
     authority.restrict(conn, "revoked:agent:agent:w", reason="test", by="olivia", now_ms=NOW)
+
+
+async def test_racing_first_starts_create_one_journal(postgres_url):
+    async with stores_on(postgres_url, 4) as stores:
+        assert [await store.read(authority.restrictions_revision) for store in stores] == [0] * 4
 
 
 async def race_for_tokens(stores):
@@ -341,7 +346,7 @@ async def test_a_deadlock_is_retried(stores, admin):
     assert admin.execute("SELECT revision, created_at_ms FROM authority, grants").fetchall() == [(2, NOW + 2)]
 
 
-async def test_a_stopped_process_loses_its_locks_and_commits_once_when_it_resumes(postgres_url, admin):
+async def test_a_stopped_process_loses_its_locks_and_commits_once_when_it_resumes(journal_url, admin):
     runs = []
 
     def stop_once(conn):
@@ -350,16 +355,16 @@ async def test_a_stopped_process_loses_its_locks_and_commits_once_when_it_resume
         if len(runs) == 1:
             execute_one(conn, "SET LOCAL idle_in_transaction_session_timeout = 50")
 
-    async with stores_on(postgres_url, 2) as (stopped, other):
+    async with stores_on(journal_url, 2) as (stopped, other):
         async with uncommitted(stopped, stop_once, None, then=authority.restrictions_revision):
             assert await other.transact(authority.restrictions_revision) == 0
         assert await other.read(authority.restrictions_revision) == 1
 
 
-async def test_a_process_stopped_in_the_middle_of_a_statement_is_disconnected(postgres_url, admin, monkeypatch):
+async def test_a_process_stopped_in_the_middle_of_a_statement_is_disconnected(journal_url, admin, monkeypatch):
     monkeypatch.setattr(postgresql, "LOCK_TIMEOUT_MS", 2_000)
     monkeypatch.setattr(locking, "STALLED_S", 0)
-    async with stores_on(postgres_url, 1) as (store,):
+    async with stores_on(journal_url, 1) as (store,):
         admin.execute(f"BEGIN; {locking.lock_statement([None])}")
         admin.pgconn.exec_(b"COPY authority FROM STDIN")
         await accept(store, "cmd_a")
@@ -417,9 +422,10 @@ async def test_a_connection_lost_while_a_unit_is_committed_is_unknown_and_not_re
     assert await stored(stores[0], "cmd_a") == saga
 
 
-async def test_store_overrides_server_defaults_without_leaking_them_via_pgbouncer(postgres_url, admin):
-    admin.execute(f"ALTER DATABASE {admin.info.dbname} SET synchronous_commit = off")
-    admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = 'repeatable read'")
+async def test_store_overrides_server_defaults_without_leaking_them_via_pgbouncer(postgres_url):
+    with psycopg.connect(postgres_url, autocommit=True) as admin:
+        admin.execute(f"ALTER DATABASE {admin.info.dbname} SET synchronous_commit = off")
+        admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = 'repeatable read'")
     with pgbouncer(postgres_url) as pooled:
         async with stores_on(pooled, 4) as stores:
             assert await race_for_tokens(stores) == {"accepted": 40, "token_exhausted": 24}

@@ -1,7 +1,6 @@
 """The port `ServiceRecords` over the tables of a real database, whose rows are counted without the adapter."""
 
 import asyncio
-import os
 from collections.abc import AsyncIterator
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -23,7 +22,6 @@ from execution.core.outcomes import (
 )
 from execution.ports import Listing, Service
 from tests.conformance.beds import carry_out
-from tests.unit.execution.store.postgres import fresh_database
 
 SERVICE = Service(
     key="k1",
@@ -61,8 +59,7 @@ class Company:
 async def company(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Company]:
     url = f"sqlite:///{tmp_path}/services.db"
     if request.param == "postgresql":
-        made = fresh_database(request.getfixturevalue("postgres"), f"s{os.getpid()}_{tmp_path.name}")
-        url = made.replace("postgresql:", "postgresql+psycopg:")
+        url = request.getfixturevalue("postgres_url").replace("postgresql:", "postgresql+psycopg:")
     services, engine = SqlServices(url), sa.create_engine(url, poolclass=sa.NullPool)
     services.create_table()
     versions = dict.fromkeys(("approved_version", "signed_version", "material_version"), 2)

@@ -23,7 +23,7 @@ CLOCK = SimpleNamespace(now_ms=lambda: NOW_MS, awake_s=lambda: 0.0)
 
 @pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.services)])
 def journal(request, tmp_path):
-    return tmp_path / "remit.db" if request.param == "sqlite" else request.getfixturevalue("postgres_url")
+    return tmp_path / "remit.db" if request.param == "sqlite" else request.getfixturevalue("journal_url")
 
 
 @pytest.fixture

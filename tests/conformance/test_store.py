@@ -65,7 +65,6 @@ from tests.unit.execution.store.building import (
     stored,
     together,
 )
-from tests.unit.execution.store.postgres import fresh_database
 
 DECISION = authority.StoredDecision(
     decision_id="dec_1",
@@ -89,7 +88,7 @@ async def store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     """An empty store on each engine."""
     target: str | Path = tmp_path / "journal.db"
     if request.param == "postgresql":
-        target = fresh_database(request.getfixturevalue("postgres"), f"t{os.getpid()}_{tmp_path.name}")
+        target = request.getfixturevalue("journal_url")
     opened_store = open_store(target)
     yield opened_store
     await opened_store.close()
@@ -666,9 +665,9 @@ async def test_stored_system_pause_can_be_extended_but_not_shortened(store: Stor
     assert in_force == {"wordpress/blog": Pause(until_ms=NOW + 9_000, code="busy")}
 
 
-async def test_checkpoint_waits_for_uncommitted_events_with_earlier_positions(postgres: str, tmp_path: Path) -> None:
+async def test_checkpoint_waits_for_uncommitted_events_with_earlier_positions(journal_url: str) -> None:
     """PostgreSQL hands a position out before its commit: a later one can be committed first."""
-    store = open_store(fresh_database(postgres, f"t{os.getpid()}_{tmp_path.name}"))
+    store = open_store(journal_url)
     saga = await accept(store, "cmd_a")
     others = create_engine(store.engine.url)
     with others.connect() as slow, others.connect() as looking:

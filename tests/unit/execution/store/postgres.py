@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from sqlalchemy import create_engine, text
+import psycopg
 
 from tests.testbeds.postgres_cluster import program
 
@@ -44,7 +44,7 @@ def postgres_server() -> Iterator[str]:
         "UTF8",
         "--no-locale",
     ]
-    options = f"-c listen_addresses='' -c unix_socket_directories='{folder}' -c fsync=off"
+    options = f"-c listen_addresses='' -c unix_socket_directories='{folder}' -c fsync=off -c autovacuum_naptime=1d"
     try:
         subprocess.run(initdb, **quiet)
         (data / "pg_hba.conf").write_text("local all remit trust\nlocal all all scram-sha-256\n")
@@ -59,15 +59,26 @@ def postgres_server() -> Iterator[str]:
 
 def fresh_database(server: str, name: str) -> str:
     """The URL of a new, empty database."""
-    admin = create_engine(server.replace("postgresql:", "postgresql+psycopg:"), isolation_level="AUTOCOMMIT")
-    with admin.connect() as conn:
-        conn.execute(text(f'CREATE DATABASE "{name}"'))
-    admin.dispose()
+    with psycopg.connect(server, autocommit=True) as conn:
+        conn.execute(f'CREATE DATABASE "{name}"')
     return server.replace("/postgres?", f"/{name}?")
 
 
 def drop_database(server: str, name: str) -> None:
-    admin = create_engine(server.replace("postgresql:", "postgresql+psycopg:"), isolation_level="AUTOCOMMIT")
-    with admin.connect() as conn:
-        conn.execute(text(f'DROP DATABASE IF EXISTS "{name}" WITH (FORCE)'))
-    admin.dispose()
+    with psycopg.connect(server, autocommit=True) as conn:
+        conn.execute(f'DROP DATABASE IF EXISTS "{name}" WITH (FORCE)')
+
+
+def empty_journal(url: str) -> None:
+    """Disconnect the database's clients. If it has a journal, leave only the rows of a new one."""
+    with psycopg.connect(url) as conn:
+        conn.execute(
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity"
+            " WHERE datname = current_database() AND pid <> pg_backend_pid()"
+        )
+        tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename <> 'alembic_version'"
+        if deletions := [f'DELETE FROM "{name}"' for (name,) in conn.execute(tables)]:
+            conn.execute("SET session_replication_role = replica")  # no triggers or foreign key checks
+            conn.execute("; ".join(deletions))
+            conn.execute("INSERT INTO authority (id, revision) VALUES (1, 0)")
+            conn.execute("SELECT setval(seqrelid, seqstart, false) FROM pg_sequence")
