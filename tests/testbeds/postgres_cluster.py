@@ -1,5 +1,7 @@
 """Private PostgreSQL servers on loopback that a test may crash, replicate and promote."""
 
+import atexit
+import functools
 import os
 import shutil
 import subprocess
@@ -33,9 +35,21 @@ def private_postgres(**settings):
     """Yield a running server. `fsync` is off unless given: it matters only if the whole machine crashes."""
     with ExitStack() as cleanup:
         server = Postgres(cleanup, {"fsync": "off"} | settings)
-        server.run("initdb", "-D", "data", "-U", "remit", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+        subprocess.run(["cp", "-Rp", _new_data(program("initdb")), server.folder], user=OWNER, check=True)
         server.start()
         yield server
+
+
+@functools.cache
+def _new_data(initdb):
+    """Return a data directory to copy. The private servers of a process therefore have the same system identifier."""
+    folder = Path(tempfile.mkdtemp(prefix="remit-pg-"))
+    atexit.register(shutil.rmtree, folder)
+    if OWNER:
+        shutil.chown(folder, OWNER)
+    command = [initdb, "-D", "data", "-U", "remit", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"]
+    subprocess.run(command, user=OWNER, cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    return folder / "data"
 
 
 def failover_url(*servers, database="postgres"):
