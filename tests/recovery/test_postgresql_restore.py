@@ -27,7 +27,8 @@ def pg(server):
     with ExitStack() as cleanup:
         server.spare = Postgres(cleanup, {"fsync": "off"})
         yield server
-    server.restart()
+    if server.process.poll() is not None:
+        server.start()
     server._set("synchronous_standby_names", "")
     server._wait_for("SELECT current_setting('synchronous_standby_names') = ''")
     server.sql("DROP DATABASE journal WITH (FORCE)")

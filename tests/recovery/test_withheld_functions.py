@@ -16,6 +16,7 @@ FUNCTIONS = {
     "pg_control_system": "(OUT system_identifier bigint)",
 }
 ALL = (*FUNCTIONS, "pg_stat_replication")
+ABOUT_STANDBYS = ("pg_last_wal_receive_lsn", "pg_stat_replication")
 
 
 def withhold(pg, *names, sqlstate=None):
@@ -34,18 +35,26 @@ async def doctor(host):
     return (await host.desk.asks("doctor", "--offline")).stdout
 
 
-@pytest.mark.parametrize(("names", "sqlstate"), [*(([name], None) for name in ALL), (ALL, "55000")], ids=str)
+async def assert_reported_and_not_retried(pg, host, names):
+    report = await doctor(host)
+    assert all(text in report for text in ("restore_detection_limited", "history_unbroken", *names))
+    assert "standby_missing" not in report
+    log = pg.folder / "postgres.log"
+    errors = log.read_text().count("ERROR")
+    await host.check()
+    assert log.read_text().count("ERROR") == errors
+
+
+@pytest.mark.parametrize(
+    ("names", "sqlstate"), [*(([name], None) for name in ALL if name not in ABOUT_STANDBYS), (ALL, "55000")], ids=str
+)
 async def test_a_new_journal_works_and_doctor_names_what_is_refused(pg, hosts, names, sqlstate):
     withhold(pg, *names, sqlstate=sqlstate)
     await hosts.install(url_of(pg))
     a = await hosts.start("a")
     assert (await a.world.settle(await a.approved())).state == "SUCCESS"
-    report = await doctor(a)
-    assert all(text in report for text in ("restore_detection_limited", "history_unbroken", *names))
-    log = pg.folder / "postgres.log"
-    errors = log.read_text().count("ERROR")
-    await a.check()
-    assert (log.read_text().count("ERROR"), hosts.sent()) == (errors, (1, 1))
+    await assert_reported_and_not_retried(pg, a, names)
+    assert hosts.sent() == (1, 1)
 
 
 async def test_an_existing_journal_continues_when_functions_are_withheld_and_granted_again(pg, hosts):
@@ -99,14 +108,14 @@ async def test_a_promoted_lagging_standby_sends_nothing_twice(pg, hosts, monkeyp
     assert hosts.sent() == (1, 1)
 
 
-@pytest.mark.parametrize("names", [ALL, ["pg_last_wal_receive_lsn"], ["pg_stat_replication"]], ids=str)
+@pytest.mark.parametrize("names", [ALL, *([name] for name in ABOUT_STANDBYS)], ids=str)
 async def test_a_failover_that_lost_nothing_continues_once_the_workers_answer(pg, hosts, names):
     withhold(pg, *names)
     await hosts.install(url_of(pg))
     replicate(pg, synchronous=True)
     a = await hosts.start("a")
     command_id = await a.approved()
-    assert "standby_missing" not in await doctor(a)
+    await assert_reported_and_not_retried(pg, a, names)
     pg.crash()
     pg.spare.promote()
     assert (await a.world.settle(command_id)).state == "SUCCESS"
