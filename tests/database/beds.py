@@ -43,6 +43,9 @@ class Bed:
     def __init__(self):
         self.clients = []
 
+    def read(self, query):
+        return self.sql(query)
+
     def connect(self, **options):
         client = Database(self.settings(**options))
         self.clients.append(client)
@@ -66,6 +69,7 @@ class PostgresqlBed(Bed):
         self.owner_url = make_conninfo(self.url, user=self.owner, password=OWNER_PASSWORD)
         self.superuser_url = make_conninfo(server_url, dbname=self.name)
         self._has_logins = False
+        self._kept = None
         with psycopg.connect(server_url, autocommit=True) as server:
             server.execute(f"CREATE ROLE {self.owner} LOGIN CREATEROLE PASSWORD '{verifier(OWNER_PASSWORD)}'")
             server.execute(f"CREATE DATABASE {self.name} OWNER {self.owner}")
@@ -77,6 +81,21 @@ class PostgresqlBed(Bed):
             while cursor.nextset():
                 pass
             return cursor.fetchall() if cursor.description else []
+
+    def read(self, query):
+        """Run a query as the owner on a connection that stays open, and is replaced if a test has ended it."""
+        if self._kept is not None:
+            try:
+                return self._kept.execute(query).fetchall()
+            except psycopg.OperationalError:
+                self._kept.close()
+        self._kept = psycopg.connect(self.owner_url, autocommit=True)
+        return self._kept.execute(query).fetchall()
+
+    async def aclose(self):
+        await super().aclose()
+        if self._kept is not None:
+            self._kept.close()
 
     def settings(self, **options):
         reader, writer = setup_sql.own_logins(f"remit_{self.name}")

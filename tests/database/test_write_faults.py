@@ -98,15 +98,15 @@ async def test_a_server_killed_at_any_point_leaves_one_effect_or_none():
             await pg.aclose()
 
 
-@pytest.mark.parametrize("point", [BEFORE_COMMIT, AFTER_COMMIT])
-async def test_a_lost_response_needs_no_person(db, tmp_path, point):
+async def test_a_lost_response_needs_no_person(db, tmp_path):
     async with shop(db, tmp_path) as agent:
-        with fault_at(point, lose_connection) as sprung:
-            done = await agent.ended(await agent.run(TOOL, arguments(INSERT)))
-        assert (done["state"], db.sql(COUNT), sprung) == ("SUCCESS", [(3,)], [point])
-        with fault_at(point, lose_connection) as sprung:
-            undone = await agent.ended(await agent.undo(done))
-        assert (undone["state"], db.sql(COUNT), sprung) == ("SUCCESS", [(2,)], [point])
+        for point in (BEFORE_COMMIT, AFTER_COMMIT):
+            with fault_at(point, lose_connection) as sprung:
+                done = await agent.ended(await agent.run(TOOL, arguments(INSERT) | {"title": point}))
+            assert (done["state"], db.sql(COUNT), sprung) == ("SUCCESS", [(3,)], [point])
+            with fault_at(point, lose_connection) as sprung:
+                undone = await agent.ended(await agent.undo(done))
+            assert (undone["state"], db.sql(COUNT), sprung) == ("SUCCESS", [(2,)], [point])
 
 
 @pytest.mark.slow

@@ -65,7 +65,7 @@ def schemas(draw):
 
 
 def read(db):
-    found = db.sql(" UNION ALL ".join(f"SELECT '{name}', * FROM {name}" for name in TABLES))
+    found = db.read(" UNION ALL ".join(f"SELECT '{name}', * FROM {name}" for name in TABLES))
     return {(row[0], row[1]): dict(zip(COLUMNS, row[1:], strict=True)) for row in found}
 
 

@@ -49,7 +49,7 @@ def dump(db):
           format('SELECT whole::text FROM ONLY %I.%I whole ORDER BY 1', schemaname, tablename), true, true, '')::text
         FROM pg_tables WHERE tableowner = current_user AND tablename <> 'remit_writes'
     """
-    return dict(db.sql(rows))
+    return dict(db.read(rows))
 
 
 @dataclass
