@@ -25,7 +25,7 @@ from server.agent_api.results import (
 from server.agent_api.tools import GatewayTools, IncomingToolCall
 from tests.evals.judging import Outside, judge, judge_line, judge_preview, judge_refusal, tokens
 from tests.integration.honesty import Reality
-from tests.integration.world import CONTENT, CountedIds, Process, World, person
+from tests.integration.world import CONTENT, CountedIds, Process, World, person, proposal
 from tests.security import forge
 
 DAY_S: Final = 86_400
@@ -156,7 +156,8 @@ class Play:
 
     async def until_approval(self, **arguments: Any) -> str:
         command_id = await self.proposed(**arguments)
-        assert (await self.world.settle(command_id)).state == "AWAITING_APPROVAL"
+        with self.world.unwatched(command_id, when=self.world.is_routine(proposal(**arguments))):
+            assert (await self.world.settle(command_id)).state == "AWAITING_APPROVAL"
         return command_id
 
     async def published(self, **arguments: Any) -> str:

@@ -34,7 +34,8 @@ async def test_an_intent_proposed_five_times_is_one_command_with_one_of_each_eff
     answers = await asyncio.gather(*(world.propose(offered) for _ in range(5)))
     assert len({answer.command_id for answer in answers}) == 1
     assert sorted(answer.deduplicated for answer in answers) == [False, True, True, True, True]
-    command_id = await world.published(offered)
+    with world.watching(answers[0].command_id):
+        command_id = await world.published(offered)
     assert command_id == answers[0].command_id
     again = await world.propose(offered)
     assert (again.command_id, again.deduplicated) == (command_id, True)
@@ -42,6 +43,14 @@ async def test_an_intent_proposed_five_times_is_one_command_with_one_of_each_eff
     real = world.reality()
     assert len(real.posts) == len(real.live) == len(real.messages) == len(real.rows) == 1
     assert world.observed > 10  # how many commits fall into one look is the machine's affair
+
+
+@pytest.mark.parametrize("options", [{}, {"archive": True, "monitoring": True, "plugin": True, "purge": ("{url}",)}])
+async def test_status_is_true_after_every_commit_of_a_routine_publication(tmp_path, options) -> None:
+    async with world_at(tmp_path, **options) as world:
+        with world.watching(await world.accepted()):
+            await world.published()
+        assert world.observed > 10
 
 
 @pytest.mark.behaviour("incident.1")

@@ -193,9 +193,9 @@ async def test_concurrent_versions_leave_the_newest_live_and_no_drafts(world: Wo
 async def third_over_second(world: World) -> str:
     """The id of a third version that is approved, over a second that is live."""
     await publish_first(world)
-    second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
-    await world.approve(second)
-    assert (await world.settle(second)).live
+    second = proposal(version=2, content=SECOND, content_format="html")
+    with world.unwatched(await world.accepted(second)):
+        await world.published(second)
     world.passage.sent.clear()
     return await world.accepted(proposal(version=3, content=THIRD, content_format="html"))
 

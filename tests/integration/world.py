@@ -2,7 +2,8 @@
 
 Nothing here sleeps to synchronise. `settle` drives a saga like a worker's sweep would, and moves the installation's
 clock on to whatever is due next; the sandbox's own time goes on by itself. While a saga is driven, its status is read
-all the time and compared with what is really there (`tests.integration.honesty`).
+all the time and compared with what is really there (`tests.integration.honesty`). The routine publication with which
+most tests begin is compared only after each turn, because `test_identity.py` watches all of its commits.
 """
 
 import asyncio
@@ -52,7 +53,7 @@ from execution.sagas.publishing.plan import PublishSettings, SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.settings import EngineSettings
-from execution.store import artifacts, authority, journal
+from execution.store import artifacts, authority, journal, registry
 from execution.store.batch import StoreJob
 from execution.store.executors import ThreadExecutor
 from execution.store.incarnation import establish_identity
@@ -158,6 +159,7 @@ PROPOSER: Final = Proposer(
     chain=("agent:writer", "mcp-host:desk"),
 )
 CONTENT: Final = "# How to brew coffee\n\nUse fresh water."
+ROUTINE_ARGUMENTS: Final = frozenset({"title", "slug", "notify", "content_format", "content_sha256"})
 
 
 def proposal(
@@ -243,12 +245,13 @@ class World:
 
     async def settle(self, command_id: str, process: Process | None = None) -> CommandView:
         """Drive it until nothing is due within the installation's patience."""
+        status = self._hot_status(self.first.status._catalog)
         for _ in range(ROUNDS_MAX):
             await self.turn(command_id, process)
-            root = (await self.saga(command_id)).root
+            root = await self.store.hot(lambda conn: registry.find(conn, registry.find(conn, command_id).root_id))
             due, now = root.next_check_at_ms, self.clock.now_ms()
             if due is None or due - now > PATIENCE_S * 1000:
-                return await self.view(command_id)
+                return await status.view(command_id)
             if due > now:
                 self.clock.move_on((due - now + 1) / 1000)
         raise AssertionError(f"{command_id} never comes to rest")
@@ -256,7 +259,8 @@ class World:
     async def until_approval(self, offered: Proposal | None = None, proposer: Proposer = PROPOSER) -> str:
         """The id of a command that waits for its approval."""
         command_id = await self.accepted(offered, proposer)
-        view = await self.settle(command_id)
+        with self.unwatched(command_id, when=self.is_routine(offered)):
+            view = await self.settle(command_id)
         assert view.state == "AWAITING_APPROVAL", view
         return command_id
 
@@ -288,9 +292,11 @@ class World:
 
     async def published(self, offered: Proposal | None = None, proposer: Proposer = PROPOSER) -> str:
         """The id of a command that ran to its end."""
+        routine = self.is_routine(offered)
         command_id = await self.until_approval(offered, proposer)
         await self.approve(command_id)
-        view = await self.settle(command_id)
+        with self.unwatched(command_id, when=routine):
+            view = await self.settle(command_id)
         assert (view.state, view.done, view.live) == ("SUCCESS", True, True), view
         return command_id
 
@@ -406,8 +412,7 @@ class World:
     async def check(self, command_id: str) -> CommandView:
         """Compare what is told with what is there: what it denies must not have been there before it was asked, and
         what it claims must still be there afterwards."""
-        # This runs after every commit. `hot` switches threads once per read, and `read` once per query.
-        status = StatusReader(SimpleNamespace(read=self.store.hot), self.first.worker.env.catalog, self.clock)
+        status = self._hot_status(self.first.worker.env.catalog)
         before = self.reality()
         saga = await status.saga(command_id)
         if saga.root.object_kind == SERVICE:
@@ -419,6 +424,30 @@ class World:
         check_honest(view, saga, before, self.reality())
         self.observed += 1
         return view
+
+    def _hot_status(self, catalog: Catalog) -> StatusReader:
+        """`hot` switches threads once per read, and `read` once per query."""
+        return StatusReader(SimpleNamespace(read=self.store.hot), catalog, self.clock)
+
+    def is_routine(self, offered: Proposal | None) -> bool:
+        """Whether this is a plain first version, with no fault or hook to disturb it."""
+        offered, passage = offered or proposal(), self.passage
+        hooks = (passage.before_fence, passage.before_send, passage.after_send)
+        return (
+            (offered.intent, offered.version, offered.repeat_of) == ("propose_publish", 1, None)
+            and offered.arguments.keys() <= ROUTINE_ARGUMENTS
+            and not any((*hooks, *self.sandbox.faults.to_json().values()))
+        )
+
+    @contextlib.contextmanager
+    def unwatched(self, command_id: str, *, when: bool = True) -> Iterator[None]:
+        """Check only after each turn. This is for preparations that another test watches."""
+        added = {command_id} - self.watched if when else set()
+        self.watched |= added
+        try:
+            yield
+        finally:
+            self.watched -= added
 
     @contextlib.contextmanager
     def watching(self, command_id: str) -> Iterator[None]:

@@ -22,7 +22,8 @@ async def lost_mail(world: World, article: str = "article-0028") -> str:
     command_id = await world.until_approval(proposal(article=article, slug=article, notify=["team"]))
     await world.approve(command_id)
     world.arm("SMTP DATA", FaultKind.DROP_AFTER)
-    assert (await world.settle(command_id)).state == "NEEDS_REVIEW"
+    with world.unwatched(command_id):  # tests/integration/test_rulings.py watches this
+        assert (await world.settle(command_id)).state == "NEEDS_REVIEW"
     return command_id
 
 
