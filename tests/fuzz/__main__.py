@@ -14,8 +14,6 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.fuzz.targets import TARGETS
-
 ABSENT: Final = 3
 _TRIED: Final = re.compile(r"number_of_executed_units:\s*(\d+)")
 
@@ -23,9 +21,13 @@ _TRIED: Final = re.compile(r"number_of_executed_units:\s*(\d+)")
 def main() -> int:
     """Run the targets one after the other."""
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description=__doc__)
-    parser.add_argument("targets", nargs="*", metavar="TARGET", default=list(TARGETS))
+    parser.add_argument("targets", nargs="*", metavar="TARGET", help="default: all")
     parser.add_argument("--seconds", type=int, default=60, help="for each target")
     given = parser.parse_args()
+    if not given.targets:
+        from tests.fuzz.targets import TARGETS  # this imports Remit, which takes seconds
+
+        given.targets = list(TARGETS)
     if importlib.util.find_spec("atheris") is None:
         print("no coverage-guided fuzzer for this Python and machine")
         return ABSENT

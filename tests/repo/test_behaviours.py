@@ -2,22 +2,22 @@
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 
 import pytest
 
 from tests.behaviours import BEHAVIOURS
 from tests.incidents import INCIDENTS, NOT_HERE, NUMBERS
-from tests.repo.tree import dotted, modules, parsed
+from tests.repo.tree import dotted, modules, nodes
 from tests.threats import THREATS, THREATS_COUNT
 
 pytestmark = pytest.mark.xdist_group("source")  # one process parses the source tree
 
 
-def marked(tree: ast.AST) -> Iterator[str]:
+def marked(walked: Iterable[ast.AST]) -> Iterator[str]:
     """Ids named by `pytest.mark.behaviour(...)`."""
-    for node in ast.walk(tree):
+    for node in walked:
         if isinstance(node, ast.Call) and dotted(node.func) == "pytest.mark.behaviour":
             yield from (
                 name.value for name in node.args if isinstance(name, ast.Constant) and isinstance(name.value, str)
@@ -26,7 +26,7 @@ def marked(tree: ast.AST) -> Iterator[str]:
 
 @cache
 def shown() -> set[str]:
-    return {name for path in modules("tests") for name in marked(parsed(path))}
+    return {name for path in modules("tests") for name in marked(nodes(path))}
 
 
 def test_every_required_behaviour_is_covered_by_a_test() -> None:
@@ -55,7 +55,7 @@ def test_every_marked_behaviour_is_in_the_manifest() -> None:
 
 def test_behaviour_marks_are_found_on_modules_and_functions() -> None:
     source = "pytestmark = [pytest.mark.behaviour('a.b')]\n@pytest.mark.behaviour('c')\ndef test_it(): ..."
-    assert set(marked(ast.parse(source))) == {"a.b", "c"}
+    assert set(marked(ast.walk(ast.parse(source)))) == {"a.b", "c"}
 
 
 def test_each_behaviour_is_a_sentence_with_a_source() -> None:

@@ -2,13 +2,13 @@
 
 import ast
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 from typing import Final
 
 import pytest
 
-from tests.repo.tree import PRODUCT, comments, dotted, functions, modules, parsed
+from tests.repo.tree import PRODUCT, comments, dotted, functions, modules, nodes, text
 
 pytestmark = pytest.mark.xdist_group("source")  # one process parses the source tree
 FUNCTION_LINES_MAX: Final = 70
@@ -67,12 +67,12 @@ def raises_again(handler: ast.ExceptHandler) -> bool:
     return isinstance(last, ast.Raise) and last.exc is None
 
 
-def broad_handlers(tree: ast.AST) -> Iterator[int]:
+def broad_handlers(walked: Iterable[ast.AST]) -> Iterator[int]:
     """Lines of handlers that end what they catch, and catch everything: bare, `Exception`, `BaseException`.
 
     A handler that cleans up and raises again ends nothing.
     """
-    for node in ast.walk(tree):
+    for node in walked:
         if isinstance(node, ast.ExceptHandler) and not raises_again(node):
             caught = node.type.elts if isinstance(node.type, ast.Tuple) else [node.type]
             if any(kind is None or dotted(kind).removeprefix("builtins.") in BROAD for kind in caught):
@@ -82,7 +82,7 @@ def broad_handlers(tree: ast.AST) -> Iterator[int]:
 
 
 def test_broad_exception_handlers_appear_only_in_allowed_modules() -> None:
-    found = {path: list(broad_handlers(parsed(path))) for path in modules(*PRODUCT)}
+    found = {path: list(broad_handlers(nodes(path))) for path in modules(*PRODUCT)}
     assert {path: lines for path, lines in found.items() if len(lines) != (path in BROAD_HANDLERS)} == {}
 
 
@@ -91,24 +91,25 @@ def test_broad_exception_handlers_appear_only_in_allowed_modules() -> None:
     ["except:", "except Exception:", "except (ValueError, BaseException) as error:", "except builtins.Exception:"],
 )
 def test_every_form_of_broad_exception_handler_is_detected(source: str) -> None:
-    assert list(broad_handlers(ast.parse(f"try:\n    pass\n{source}\n    pass"))) == [3]
+    assert list(broad_handlers(ast.walk(ast.parse(f"try:\n    pass\n{source}\n    pass")))) == [3]
 
 
 def test_system_clock_and_randomness_are_used_only_in_allowed_modules() -> None:
     inner = [path for path in modules(*PRODUCT) if not path.startswith(tuple(AMBIENT_ALLOWED))]
-    named = [(path, node) for path in inner for node in ast.walk(parsed(path)) if isinstance(node, ast.Attribute)]
+    named = [(path, node) for path in inner for node in nodes(path) if isinstance(node, ast.Attribute)]
     assert [f"{path}:{node.lineno} {dotted(node)}" for path, node in named if AMBIENT.fullmatch(dotted(node))] == []
 
 
 def test_each_suppressed_warning_carries_its_reason() -> None:
-    written = [(path, line, comment) for path in modules(*PRODUCT, "tests") for line, comment in comments(path)]
+    candidates = [path for path in modules(*PRODUCT, "tests") if SUPPRESSION.search(text(path))]
+    written = [(path, line, comment) for path in candidates for line, comment in comments(path)]
     suppressed = [found for found in written if SUPPRESSION.search(found[2])]
     assert [found for found in suppressed if not REASONED.search(found[2])] == []
 
 
 def test_tests_do_not_sleep() -> None:
     tests = [path for path in modules("tests") if PurePosixPath(path).name.startswith("test_")]
-    calls = [(path, node) for path in tests for node in ast.walk(parsed(path)) if isinstance(node, ast.Call)]
+    calls = [(path, node) for path in tests for node in nodes(path) if isinstance(node, ast.Call)]
     assert [f"{path}:{node.lineno}" for path, node in calls if dotted(node.func) == "time.sleep"] == []
 
 

@@ -45,8 +45,14 @@ def parsed(path: str) -> ast.Module:
     return ast.parse(text(path), filename=path)
 
 
+@functools.cache
+def nodes(path: str) -> tuple[ast.AST, ...]:
+    """Every node of a module. Walking a tree takes as long as parsing it."""
+    return tuple(ast.walk(parsed(path)))
+
+
 def functions(path: str) -> Iterator[Function]:
-    return (node for node in ast.walk(parsed(path)) if isinstance(node, Function))
+    return (node for node in nodes(path) if isinstance(node, Function))
 
 
 def comments(path: str) -> Iterator[tuple[int, str]]:

@@ -10,6 +10,7 @@ from jsonschema import Draft7Validator, Draft202012Validator
 from sqlalchemy import Engine, event
 
 from execution.store import schema
+from server.doctor import packages
 from server.intents._wrapped import file as wrapped_file
 
 STATEMENTS_MAX = 5_000
@@ -81,10 +82,17 @@ def remember_valid_schemas(validator):
     validator.check_schema = staticmethod(check_once)
 
 
+def walk_packages_once():
+    """`remit doctor` reads the permissions of every file of Remit's own source, which no test changes."""
+    walk = packages._paths_writable_by_others
+    packages._paths_writable_by_others = functools.cache(lambda place: tuple(walk(place)))
+
+
 @functools.cache
 def install():
     for validator in (Draft7Validator, Draft202012Validator):
         remember_valid_schemas(validator)
     share_compiled_sql()
     repeat_table_definitions()
+    walk_packages_once()
     wrapped_file.parse_wrapped_file = functools.lru_cache(FILES_MAX)(wrapped_file.parse_wrapped_file)
