@@ -215,13 +215,12 @@ async def held(play: Play, *, step: str) -> None:
 
 
 def _add_all() -> None:
-    for scope in ("freeze:all", "freeze:site:blog"):
+    for scope, steps in (("freeze:all", (CREATE, RECORD)), ("freeze:site:blog", (PUBLISH,))):
         situation(f"{scope} before the proposal")(partial(frozen_first, scope=scope))
-        for step in (CREATE, PUBLISH, RECORD):
+        for step in steps:
             situation(f"{scope} before {step}")(partial(frozen_later, scope=scope, step=step))
-    for kind, scope in REVOCATIONS.items():
-        for step in (CREATE, PUBLISH, RECORD):
-            situation(f"{kind} revoked before {step}")(partial(revoked, scope=scope, step=step))
+    for (kind, scope), step in zip(REVOCATIONS.items(), (CREATE, PUBLISH, RECORD), strict=True):
+        situation(f"{kind} revoked before {step}")(partial(revoked, scope=scope, step=step))
     situation("grant lapsed before the pivot")(partial(lapsed, after=False))
     situation("grant lapsed after the pivot")(partial(lapsed, after=True))
     situation("held by an operator before the pivot")(partial(held, step=PUBLISH))

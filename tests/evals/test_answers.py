@@ -33,7 +33,10 @@ LIES = {
     "the undoing fails, and the draft is left there": ("_uncompensated_note", lambda saga: ""),
     "published, then trashed by a person": ("_verification_time_clause", lambda saga, told: "It is online."),
     "published, the message was refused": ("_verification_time_clause", lambda saga, told: "Nothing was published."),
-    "in progress: publish": ("next_action", lambda word, done, ruled, error_code=None: "stop" if done else "fix_input"),
+    "in progress at each step": (
+        "next_action",
+        lambda word, done, ruled, error_code=None: "stop" if done else "fix_input",
+    ),
 }
 """What a careless change would make Remit say, and a situation in which it would be a lie. (The world itself stops at
 the plainest lies; these are for the judge.)"""

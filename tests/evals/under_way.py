@@ -55,17 +55,19 @@ async def published_while_waiting(play: Play) -> None:
     await play.record("answer to the waiting query", answer, before)
 
 
-async def step_in_progress(play: Play, *, step: str) -> None:
+@situation("in progress at each step")
+async def steps_in_progress(play: Play) -> None:
     command_id = await play.proposed()
     passage = play.world.passage
-    passage.before_fence[step] = play.looking(command_id, "claimed, not sent", done=False)
-    passage.before_send[step] = play.looking(command_id, "fenced, nothing sent", done=False)
-    passage.after_send[step] = play.looking(command_id, "landed, not recorded", done=False)
+    for step in STEPS:
+        passage.before_fence[step] = play.looking(command_id, f"{step}: claimed, not sent", done=False)
+        passage.before_send[step] = play.looking(command_id, f"{step}: fenced, nothing sent", done=False)
+        passage.after_send[step] = play.looking(command_id, f"{step}: landed, not recorded", done=False)
     await play.world.settle(command_id)
     await play.world.approve(command_id)
     await play.world.settle(command_id)
     await play.look(command_id, "ended", state="SUCCESS", live=True, done=True, next_action="stop")
-    assert len(play.rows) == 5, play.rows
+    assert len(play.rows) == 2 + 3 * len(STEPS), play.rows
 
 
 class Killed(BaseException):
@@ -124,6 +126,13 @@ DOUBTS: Final[dict[str, Arm]] = {
     "no answer, ever": hanging,
     "the commit comes after the client gave up": late,
 }
+AT_THE_PIVOT_ONLY: Final = (
+    "200 with a page instead of an answer",
+    "403 after the commit",
+    "truncated answer",
+    "no answer, ever",
+)
+"""Each leaves a draft in the same doubt as a lost answer does."""
 
 
 async def write_in_doubt(play: Play, *, arm: Arm, pivot: bool) -> None:
@@ -217,11 +226,12 @@ async def message_in_doubt(play: Play) -> None:
 
 def _add_all() -> None:
     for step in STEPS:
-        situation(f"in progress: {step}")(partial(step_in_progress, step=step))
         situation(f"killed after sending: {step}")(partial(killed_after_sending, step=step))
     for pivot in (False, True):
         where = "publish" if pivot else "draft"
         for name, arm in DOUBTS.items():
+            if not pivot and name in AT_THE_PIVOT_ONLY:
+                continue
             situation(f"{where} in doubt: {name}")(partial(write_in_doubt, arm=arm, pivot=pivot))
         situation(f"{where} in doubt: stale reads")(partial(stale_read, pivot=pivot))
 
