@@ -37,23 +37,19 @@ async def subject(world: World, offered: Proposal) -> dict[str, Any]:
 @pytest.mark.behaviour("threat.10")
 @pytest.mark.behaviour("incident.65")
 @pytest.mark.behaviour("incident.42")
-@pytest.mark.parametrize(
-    ("changed", "where"),
-    [
-        ({"content": "# How to brew coffee\n\nUse fresh water!"}, ("content_sha256",)),
-        ({"slug": "brewing"}, ("target", "slug")),
-        ({"notify": ["board"]}, ("recipients",)),
-        ({"publish_at": (datetime.now(UTC) + timedelta(hours=2)).isoformat()}, ("publish_at",)),
-    ],
-)
-async def test_approval_subject_covers_content_target_and_recipients(
-    world: World, changed: dict[str, Any], where: tuple[str, ...]
-) -> None:
+async def test_approval_subject_covers_content_target_and_recipients(world: World) -> None:
     plain = await subject(world, proposal(notify=["team"]))
-    other = await subject(world, proposal(**{"notify": ["team"], **changed}, version=2))
-    for name in where:
-        plain, other = plain[name], other[name]
-    assert plain != other
+    changed = proposal(
+        version=2,
+        content="# How to brew coffee\n\nUse fresh water!",
+        slug="brewing",
+        notify=["board"],
+        publish_at=(datetime.now(UTC) + timedelta(hours=2)).isoformat(),
+    )
+    other = await subject(world, changed)
+    assert plain["target"]["slug"] != other["target"]["slug"]
+    for name in ("content_sha256", "recipients", "publish_at"):
+        assert plain[name] != other[name], name
 
 
 @pytest.mark.behaviour("threat.10")

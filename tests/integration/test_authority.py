@@ -2,7 +2,7 @@
 
 import contextlib
 import sqlite3
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -143,46 +143,36 @@ async def test_command_within_the_token_scope_is_published(world: World) -> None
 
 @pytest.mark.behaviour("incident.72")
 @pytest.mark.behaviour("law.freeze")
-@pytest.mark.parametrize(
-    ("step", "scope"), [*zip(EVERY_STEP, HOLDS, strict=True), *((step, "freeze:system") for step in EVERY_STEP)]
-)
-async def test_freeze_holds_a_command_at_any_step_until_it_is_lifted(world: World, step: str, scope: str) -> None:
-    scope = f"freeze:system:{SYSTEM_OF[step]}" if scope == "freeze:system" else scope
-    world.passage.before_fence[step] = restricting(world, scope)
+@pytest.mark.parametrize("scopes", [HOLDS, [f"freeze:system:{SYSTEM_OF[step]}" for step in EVERY_STEP]])
+async def test_freeze_holds_a_command_at_any_step_until_it_is_lifted(world: World, scopes: Sequence[str]) -> None:
     command_id = await world.accepted(proposal(notify=["team"]))
 
-    async def held() -> None:
+    async def held_before(step: str) -> None:
         for _ in range(TURNS_MAX):
             await world.turn(command_id)
             world.clock.move_on(1.0)
-            if "HELD" in (await world.saga(command_id)).root.blockers:
+            if step not in world.passage.before_fence and "HELD" in (await world.saga(command_id)).root.blockers:
                 return
-        raise AssertionError("it is not held")
+        raise AssertionError(f"it is not held before {step}")
 
-    if step in (CREATE, STAGE):
-        await held()
-    else:
-        await world.settle(command_id)
-        await world.approve(command_id)
-        await held()
-    sent = EVERY_STEP[: EVERY_STEP.index(step)]
-    for _ in range(3):
-        world.clock.move_on(10.0)
-        await world.turn(command_id)
-    view = await world.view(command_id)
-    assert world.passage.sent == list(sent)
-    assert (view.state, view.next_action, view.live) == ("HELD", "tell_user", step in (RECORD, NOTIFY))
-    assert view.waiting_for is not None
-    assert view.waiting_for.who == "an operator"
-    root = (await world.saga(command_id)).root
-    assert (root.state, root.phase) == ("RUNNING", "POST_PIVOT" if step in (RECORD, NOTIFY) else "PRE_PIVOT")
-
-    await world.lift(scope)
-    await world.settle(command_id)
-    if step in (CREATE, STAGE):
-        await world.approve(command_id)
-        await world.settle(command_id)
-    assert (await world.view(command_id)).state == "SUCCESS"
+    for step, scope in zip(EVERY_STEP, scopes, strict=True):
+        world.passage.before_fence[step] = restricting(world, scope)
+        if step == PUBLISH:
+            await world.settle(command_id)
+            await world.approve(command_id)
+        await held_before(step)
+        for _ in range(3):
+            world.clock.move_on(10.0)
+            await world.turn(command_id)
+        view = await world.view(command_id)
+        assert world.passage.sent == list(EVERY_STEP[: EVERY_STEP.index(step)])
+        assert (view.state, view.next_action, view.live) == ("HELD", "tell_user", step in (RECORD, NOTIFY))
+        assert view.waiting_for is not None
+        assert view.waiting_for.who == "an operator"
+        root = (await world.saga(command_id)).root
+        assert (root.state, root.phase) == ("RUNNING", "POST_PIVOT" if step in (RECORD, NOTIFY) else "PRE_PIVOT")
+        await world.lift(scope)
+    assert (await world.settle(command_id)).state == "SUCCESS"
     assert world.passage.sent == list(EVERY_STEP)
 
 
@@ -204,8 +194,7 @@ async def test_a_freeze_stops_a_compensation_too(world: World, scope: str) -> No
 
 
 @pytest.mark.behaviour("operator.hold")
-@pytest.mark.parametrize("step", EVERY_STEP)
-async def test_hold_pauses_only_that_command_until_it_is_resumed(world: World, step: str) -> None:
+async def test_hold_pauses_only_that_command_until_it_is_resumed(world: World) -> None:
     command_id = await world.accepted(proposal(notify=["team"]))
     around: list[int] = []
 
@@ -214,28 +203,29 @@ async def test_hold_pauses_only_that_command_until_it_is_resumed(world: World, s
         await world.operations.hold(command_id, operator="operator:olivia", reason="wait for the lawyer")
         around.append(world.clock.now_ms())
 
-    world.passage.before_fence[step] = hold
-    for _ in range(TURNS_MAX):
-        await world.turn(command_id)
-        world.clock.move_on(1.0)
-        view = await world.view(command_id)
-        if view.state == "AWAITING_APPROVAL" and view.approval.state == "PENDING":
-            await world.approve(command_id)
-    assert world.passage.sent == list(EVERY_STEP[: EVERY_STEP.index(step)])
-    assert (view.state, view.live) == ("HELD", step in (RECORD, NOTIFY))
-    assert view.waiting_for is not None
-    assert view.waiting_for.who == "an operator"
-    assert around[0] <= view.waiting_for.since_ms <= around[1]
-    assert "HOLD_REQUESTED" in await world.facts(command_id)
+    for step in EVERY_STEP:
+        around.clear()
+        world.passage.before_fence[step] = hold
+        for _ in range(TURNS_MAX):
+            await world.turn(command_id)
+            world.clock.move_on(1.0)
+            view = await world.view(command_id)
+            if view.state == "AWAITING_APPROVAL" and view.approval.state == "PENDING":
+                await world.approve(command_id)
+        assert world.passage.sent == list(EVERY_STEP[: EVERY_STEP.index(step)])
+        assert (view.state, view.live) == ("HELD", step in (RECORD, NOTIFY))
+        assert view.waiting_for is not None
+        assert view.waiting_for.who == "an operator"
+        assert around[0] <= view.waiting_for.since_ms <= around[1]
+        assert "HOLD_REQUESTED" in await world.facts(command_id)
 
-    other = await world.published(proposal(article="article-0029", slug="another-one"))
-    assert (await world.view(other)).live
-    world.passage.sent.clear()
-    await world.operations.resume(command_id, operator="operator:olivia")
-    if (await world.settle(command_id)).state == "AWAITING_APPROVAL":
-        await world.approve(command_id)
+        if step == PUBLISH:
+            other = await world.published(proposal(article="article-0029", slug="another-one"))
+            assert (await world.view(other)).live
+            del world.passage.sent[EVERY_STEP.index(step) :]
+        await world.operations.resume(command_id, operator="operator:olivia")
     assert (await world.settle(command_id)).state == "SUCCESS"
-    assert world.passage.sent == list(EVERY_STEP[EVERY_STEP.index(step) :])
+    assert world.passage.sent == list(EVERY_STEP)
 
 
 async def test_hold_shows_immediately_and_resume_does_not_lift_a_freeze(world: World) -> None:

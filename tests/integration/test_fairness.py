@@ -41,7 +41,7 @@ async def test_hanging_system_does_not_block_commands_for_other_systems(
 ) -> None:
     slow, fast = system("slow"), system("fast", answers=True)
     async with stage(tmp_path, hanging(slow), fast.intent(), slots=SLOTS, rules=RULES) as at:
-        await at.offered(slow, "slow", MANY)
+        await at.offered(slow, "slow", 2 * SLOTS)
         others = await at.offered(fast, "fast", 20)
         async with at.working():
             await at.ended(others)

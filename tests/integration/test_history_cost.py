@@ -168,7 +168,6 @@ async def agent_of(desk, steps, pattern, *rules):
     [
         ("distinct", f"--amount amount --total {LATE // 2 + CALLS}"),
         ("repeated", f"--count {LATE + 2 * CALLS}"),
-        ("revised", "--count 100000"),
     ],
 )
 async def test_the_work_of_a_call_does_not_grow(steps, shop, pattern, budget):  # noqa: F811 (a fixture)
@@ -184,9 +183,9 @@ async def test_a_spent_rule_is_passed_over_at_the_same_cost(steps, shop):  # noq
     assert (await shop.at.status.view(agent.last)).approval.rule == "r1"
 
 
-async def test_status_and_routine_checks_do_not_read_earlier_calls(steps, shop):  # noqa: F811 (a fixture)
+async def test_revisions_status_and_routine_checks_do_not_read_earlier_calls(steps, shop):  # noqa: F811 (a fixture)
     agent = await agent_of(shop, steps, "revised", "--count 100000")
-    template, work = agent.last, []
+    template, calls, work = agent.last, [], []
 
     def checks(conn):
         root = registry.find(conn, template)
@@ -198,7 +197,7 @@ async def test_status_and_routine_checks_do_not_read_earlier_calls(steps, shop):
         assert not counters.unfinished_stats(conn, root.tenant).oldest_ms
 
     for count in (EARLY, LATE):
-        await agent.copy_until(count, template)
+        calls.append(await agent.work_after(count, template))
         before = await agent.work_so_far()
         for _ in range(CALLS):
             await shop.at.store.read(checks)
@@ -208,6 +207,7 @@ async def test_status_and_routine_checks_do_not_read_earlier_calls(steps, shop):
             )
             assert (await shop.tools.call(call)).result.command_id == agent.last
         work.append(await agent.work_so_far() - before)
+    assert growth(*calls) == []
     assert growth(*work) == []
 
 

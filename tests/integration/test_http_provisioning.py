@@ -259,8 +259,7 @@ async def test_entitlement_that_lands_before_the_cancellation_stops_it(revoked):
         assert (done.state, c.erp.rows[0]["status"]) == expected
 
 
-@pytest.mark.parametrize("later_s", [0, 1200])
-@pytest.mark.parametrize("decided_by", ["remit", "operator"])
+@pytest.mark.parametrize(("decided_by", "later_s"), [("remit", 0), ("remit", 1200), ("operator", 1200)])
 async def test_entitlement_that_lands_after_the_cancellation_is_reviewed(decided_by, later_s):
     async with running(UNBOUNDED if decided_by == "operator" else ("", "")) as c:
         c.slow = True

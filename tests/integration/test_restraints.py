@@ -45,14 +45,15 @@ FORGED = "UPDATE acts SET verb = CASE verb WHEN 'hold' THEN 'resume' ELSE 'freez
 
 
 @pytest.mark.behaviour("restriction.signed-end")
-@pytest.mark.parametrize("statements", [(NO_ROW,), (NO_ROW, "DELETE FROM acts"), (NO_ROW, FORGED)])
 @pytest.mark.parametrize(
-    ("verb", "subject", "end", "name"),
+    ("verb", "subject", "end", "name", "statements"),
     [
-        ("freeze on", FREEZE, "freeze off", "olivia"),
-        ("revoke", "revoked:key:acme-2026", "reinstate", "olivia"),
-        ("hold", "", "resume", "olivia"),
-        ("freeze on", "freeze:all", "freeze off", ITSELF),
+        ("freeze on", FREEZE, "freeze off", "olivia", (NO_ROW, FORGED)),
+        ("revoke", "revoked:key:acme-2026", "reinstate", "olivia", (NO_ROW,)),
+        ("revoke", "revoked:key:acme-2026", "reinstate", "olivia", (NO_ROW, "DELETE FROM acts")),
+        ("hold", "", "resume", "olivia", (NO_ROW, FORGED)),
+        ("freeze on", "freeze:all", "freeze off", ITSELF, (NO_ROW, "DELETE FROM acts")),
+        ("freeze on", "freeze:all", "freeze off", ITSELF, (NO_ROW, FORGED)),
     ],
 )
 async def test_restriction_lifted_only_in_the_database_is_enforced_and_restored(

@@ -62,10 +62,9 @@ async def test_compromise_revocation_blocks_even_compensation(world: World, kind
     assert world.passage.sent == [CREATE, STAGE, CANCEL, TRASH]
 
 
-@pytest.mark.parametrize("kind", WITHDRAWN)
-async def test_revocation_after_the_pivot_is_reported_and_allows_finish_only_steps(
-    world: World, kind: RevocationKind
-) -> None:
+async def test_revocation_after_the_pivot_is_reported_and_allows_finish_only_steps(world: World) -> None:
+    """`test_authority.py` tries each kind of revocation at this fence."""
+    kind = RevocationKind.TOKEN
     met: list[RevocationResult] = []
 
     async def withdraw() -> None:

@@ -297,29 +297,30 @@ async def test_two_failed_compensations_get_separate_reviews_and_rulings(world: 
 
 
 @pytest.mark.behaviour("operator.key")
-@pytest.mark.parametrize("forged", ["verdict", "reason", "closed_by", "answered_at_ms", "signature", "facts"])
-async def test_ruling_forged_in_the_database_is_refused(world: World, forged: str) -> None:
+async def test_ruling_forged_in_the_database_is_refused(world: World) -> None:
     """Whoever can write the database writes an answer, or makes another of one that a person signed."""
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
-    review = await world.review(command_id)
     world.clock.move_on(120)
-    said = ruled(review, Verdict.ABSENT, "olivia", "not there", world.clock.now_ms())
-    await world.operations.request_ruling(review.review_id, **said)
-    other = {
+    forgeries = {
         "verdict": "abandon",
         "reason": "other",
         "closed_by": "operator:mallory",
-        "answered_at_ms": world.clock.now_ms() + 1,
+        "answered_at_ms": schema.REVIEWS.c.answered_at_ms + 1,
         "signature": None,
         "facts": '{"code":"another_question"}',
     }
-    changed = update(schema.REVIEWS).where(schema.REVIEWS.c.review_id == review.review_id)
-    await world.store.transact(lambda conn: conn.execute(changed.values({forged: other[forged]})))
-    view = await world.settle(command_id)
-    assert (view.state, len(view.reviews)) == ("NEEDS_REVIEW", 1)
-    why = "unknown_operator" if forged == "closed_by" else "bad_signature"
-    assert [entry.get("refused") for entry in await rulings(world, command_id)] == [why]
-    assert world.passage.sent.count(NOTIFY) == 1
+    refusals = []
+    for column, value in forgeries.items():
+        review = await world.review(command_id)
+        said = ruled(review, Verdict.ABSENT, "olivia", "not there", world.clock.now_ms())
+        await world.operations.request_ruling(review.review_id, **said)
+        forged = update(schema.REVIEWS).where(schema.REVIEWS.c.review_id == review.review_id).values({column: value})
+        await world.store.transact(lambda conn, forged=forged: conn.execute(forged))
+        view = await world.settle(command_id)
+        assert (view.state, len(view.reviews)) == ("NEEDS_REVIEW", 1), column
+        refusals.append("unknown_operator" if column == "closed_by" else "bad_signature")
+        assert [entry.get("refused") for entry in await rulings(world, command_id)] == refusals, column
+        assert world.passage.sent.count(NOTIFY) == 1
     assert (await world.rule(command_id, Verdict.ABSENT)).state == "SUCCESS"
     assert len(world.reality().messages) == 1
 

@@ -42,8 +42,17 @@ def history(data: st.DataObject) -> tuple[list[JournalEvent], list[SagaState]]:
 
 
 @given(st.data())
-def test_every_chain_verifies_from_its_first_event_to_its_head(data: st.DataObject) -> None:
+def test_any_history_has_valid_chains_replays_to_its_state_and_increments_versions(data: st.DataObject) -> None:
     events, states = history(data)
+    check_chains(events, states)
+    check_versions(events, states)
+    for command_id in IDS:
+        triggers = [e.type for e in events if e.command_id == command_id and isinstance(e.type, Trigger)]
+        assert states[-1].member(command_id).state is replay_transitions(triggers)
+
+
+def check_chains(events: list[JournalEvent], states: list[SagaState]) -> None:
+    """Every chain verifies from its first event to its head."""
     for command_id in IDS:
         chain = [event for event in events if event.command_id == command_id]
         head = GENESIS
@@ -56,17 +65,8 @@ def test_every_chain_verifies_from_its_first_event_to_its_head(data: st.DataObje
         assert (last.chain_seq, last.chain_head or GENESIS) == (len(chain), head)
 
 
-@given(st.data())
-def test_command_state_matches_journal_replay(data: st.DataObject) -> None:
-    events, states = history(data)
-    for command_id in IDS:
-        triggers = [e.type for e in events if e.command_id == command_id and isinstance(e.type, Trigger)]
-        assert states[-1].member(command_id).state is replay_transitions(triggers)
-
-
-@given(st.data())
-def test_commit_increments_versions_of_the_root_and_changed_rows(data: st.DataObject) -> None:
-    events, states = history(data)
+def check_versions(events: list[JournalEvent], states: list[SagaState]) -> None:
+    """A commit increments the versions of the root and of the changed rows."""
     for commit, (before, after) in enumerate(itertools.pairwise(states)):
         assert after.root.version == before.root.version + 1
         touched = {event.command_id for event in events if event.at_ms == commit}

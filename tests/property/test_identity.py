@@ -47,11 +47,6 @@ def reordered(value: Any) -> Any:
     return [reordered(item) for item in value] if isinstance(value, list) else value
 
 
-@given(KEY, KEY)
-def test_key_digests_are_equal_only_for_equal_keys(one: BusinessKey, other: BusinessKey) -> None:
-    assert (one.digest() == other.digest()) == (one == other)
-
-
 @given(PART, PART, st.integers(0, 12))
 def test_moving_a_character_between_key_parts_changes_the_digest(left: str, right: str, cut: int) -> None:
     joined = left + right
@@ -78,7 +73,10 @@ def test_generation_suffix_is_unique_to_the_repeated_command(one: str, other: st
 
 
 @given(PART, KEY, PART, KEY)
-def test_marker_is_unique_per_installation_and_key(a: str, one: BusinessKey, b: str, other: BusinessKey) -> None:
+def test_digest_is_unique_per_key_and_marker_per_installation_and_key(
+    a: str, one: BusinessKey, b: str, other: BusinessKey
+) -> None:
+    assert (one.digest() == other.digest()) == (one == other)
     assert re.fullmatch(r"[a-z2-7]{24}", marker(a, one))
     assert (marker(a, one) == marker(b, other)) == ((a, one) == (b, other))
 
