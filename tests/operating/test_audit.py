@@ -35,7 +35,7 @@ def findings(done: Finished) -> list[tuple[str, str, str | None]]:
 
 
 async def test_audit_has_no_findings_when_external_state_is_unchanged(world: World, office: Desk) -> None:
-    await world.published(proposal(notify=["team"]))
+    first = await world.published(proposal(notify=["team"]))
     await world.published(proposal(version=2, content="# Second"))
     rejected = await world.until_approval(proposal(article="other", slug="other"))
     await world.operations.reject(rejected, operator="operator:olivia", reason="no")
@@ -44,6 +44,8 @@ async def test_audit_has_no_findings_when_external_state_is_unchanged(world: Wor
     done = await office.asks(*AUDIT)
     assert (done.code, done.document["findings"], done.document["commands"]) == (0, [], 3), done.stdout
     assert done.document["looks"] >= 8
+    replaced = await office.asks(*AUDIT, "--command", first)
+    assert (replaced.code, replaced.document["commands"]) == (0, 1), "a later version is not drift"
     assert world.reality() == before
 
 
@@ -142,13 +144,6 @@ async def test_a_row_that_somebody_changed_in_the_table_is_found(world: World, o
     await world.published()
     world.table.execute("UPDATE remit_publications SET status = 'cancelled'")
     assert findings(await office.asks(*AUDIT)) == [("DRIFT", "already_cancelled", "RECORD_PUBLICATION")]
-
-
-async def test_audit_does_not_report_a_later_version_as_drift(world: World, office: Desk) -> None:
-    first = await world.published()
-    await world.published(proposal(version=2, content="# Second"))
-    done = await office.asks(*AUDIT, "--command", first)
-    assert (done.code, done.document["commands"]) == (0, 1), done.stdout
 
 
 async def test_audit_skips_an_article_with_an_update_in_progress(world: World, office: Desk) -> None:

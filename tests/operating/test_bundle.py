@@ -66,25 +66,25 @@ async def troubled(world: World, office: Desk) -> str:
 
 @pytest.mark.behaviour("incident.73")
 @pytest.mark.behaviour("bundle.clean")
-@pytest.mark.parametrize("verb", ["status", "why", "journal"])
 async def test_no_secret_and_no_content_is_in_a_bundle(
-    world: World, office: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, verb: str
+    world: World, office: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     issued = await office.asks("token", "issue", "--agent", "writer", "--out", str(office.home / "tokens" / "writer"))
     assert issued.code == 0
     plant(office, monkeypatch)
     command_id = await troubled(world, office)
-    done = await office.asks(verb, command_id, "--bundle", str(tmp_path / "bundle.tar.gz"))
-    files = read(tmp_path / "bundle.tar.gz")
-    assert done.document["bundle"]["files"] == sorted(files)
-    assert stat.S_IMODE((tmp_path / "bundle.tar.gz").stat().st_mode) == 0o600
-    everything = "\n".join(files.values())
-    token = (office.home / "tokens" / "writer").read_text().strip()
-    keys = [*(office.home / "keys").glob("*.pem"), *(office.home / "operators").glob("*.pem")]
-    private = [line for key in keys for line in key.read_text().splitlines() if "-" not in line]
-    for planted in (*CANARIES.values(), CONTENT, TITLE, OTHER, token, token.split(".")[2], *private, "team@remit"):
-        assert planted not in everything, planted
-    assert "[redacted:secret]" in files["journal.json"]
+    for verb in ("status", "why", "journal"):
+        done = await office.asks(verb, command_id, "--bundle", str(tmp_path / f"{verb}.tar.gz"))
+        files = read(tmp_path / f"{verb}.tar.gz")
+        assert done.document["bundle"]["files"] == sorted(files)
+        assert stat.S_IMODE((tmp_path / f"{verb}.tar.gz").stat().st_mode) == 0o600
+        everything = "\n".join(files.values())
+        token = (office.home / "tokens" / "writer").read_text().strip()
+        keys = [*(office.home / "keys").glob("*.pem"), *(office.home / "operators").glob("*.pem")]
+        private = [line for key in keys for line in key.read_text().splitlines() if "-" not in line]
+        for planted in (*CANARIES.values(), CONTENT, TITLE, OTHER, token, token.split(".")[2], *private, "team@remit"):
+            assert planted not in everything, planted
+        assert "[redacted:secret]" in files["journal.json"]
 
 
 async def test_bundle_contains_command_history_versions_and_diagnostics(

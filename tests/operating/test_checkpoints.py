@@ -61,10 +61,8 @@ async def kept(world: World, office: Desk) -> Kept:
     office.rewrite("[site.blog]\n", CONFIGURED)
     command_id = await world.until_approval()
     await world.store.close()
-    assert "checkpoints_none" in await examined(office)
     assert (await office.asks("checkpoint")).code == 0
     kept = Kept(office, command_id)
-    assert "checkpoints_exported" in await examined(office)
     assert (await kept.verified())["ok"]
     return kept
 
@@ -164,8 +162,9 @@ async def test_verify_detects_a_restored_backup_even_after_new_events(world: Wor
     await world.approve(command_id)
     assert (await world.settle(command_id)).live
     await world.store.close()
+    assert "checkpoints_none" in await examined(office)
     assert (await office.asks("checkpoint")).code == 0
-
+    assert "checkpoints_exported" in await examined(office)
     put_back(world.path / "old.db", world.database)
     found = (await office.asks("verify")).document["checkpoints"]["findings"]
     assert [each["kind"] for each in found] == ["JOURNAL_SHORTER"]

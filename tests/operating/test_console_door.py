@@ -131,33 +131,35 @@ def test_oldest_session_is_evicted_at_the_session_limit(desk: Desk) -> None:
     assert [sessions.find(name, settings, active=True) is None for name in names[:2]] == [True, False]
 
 
+FOREIGN_POSTS = [
+    {"Origin": "https://evil.example", "Sec_Fetch_Site": "cross-site"},
+    {"Origin": "http://remit.localhost:9999", "Sec_Fetch_Site": "same-site"},
+    {"Origin": "http://remit.localhost:9999"},
+    {"Origin": "null"},
+    {"Origin": ""},
+    {"Sec_Fetch_Site": "same-site"},
+    {"Sec_Fetch_Site": "none"},
+    {"Sec_Fetch_Site": ""},
+    {"csrf": ""},
+    {"csrf": "guessed"},
+    {"Content_Type": "text/plain"},
+    {"Content_Type": "application/json"},
+    {"Content_Type": "multipart/form-data; boundary=x"},
+    {"reason": "x" * 17_000},
+]
+
+
 @pytest.mark.behaviour("threat.34")
-@pytest.mark.parametrize(
-    "foreign",
-    [
-        {"Origin": "https://evil.example", "Sec_Fetch_Site": "cross-site"},
-        {"Origin": "http://remit.localhost:9999", "Sec_Fetch_Site": "same-site"},
-        {"Origin": "http://remit.localhost:9999"},
-        {"Origin": "null"},
-        {"Origin": ""},
-        {"Sec_Fetch_Site": "same-site"},
-        {"Sec_Fetch_Site": "none"},
-        {"Sec_Fetch_Site": ""},
-        {"csrf": ""},
-        {"csrf": "guessed"},
-        {"Content_Type": "text/plain"},
-        {"Content_Type": "application/json"},
-        {"Content_Type": "multipart/form-data; boundary=x"},
-        {"reason": "x" * 17_000},
-    ],
-)
-async def test_cross_origin_and_malformed_posts_are_refused(visitor: Visitor, foreign: dict[str, str]) -> None:
+async def test_cross_origin_and_malformed_posts_are_refused(visitor: Visitor) -> None:
     form = next(form for form in forms(await visitor.get("/freezes")) if form.action == "/acts")
     fields = {**form.fields, "subject": "freeze:all", "reason": "smoke"}
-    changed = {name: value for name, value in foreign.items() if name in fields}
-    refused = await visitor.post("/acts", fields | changed, **{n: v for n, v in foreign.items() if n not in changed})
-    assert refused.status_code in (400, 403, 413), refused.text
-    assert "go" not in refused.json()
+    for foreign in FOREIGN_POSTS:
+        changed = {name: value for name, value in foreign.items() if name in fields}
+        refused = await visitor.post(
+            "/acts", fields | changed, **{n: v for n, v in foreign.items() if n not in changed}
+        )
+        assert refused.status_code in (400, 403, 413), (foreign, refused.text)
+        assert "go" not in refused.json()
     assert (await visitor.post("/acts", fields)).status_code == 200, "the same from our own page"
 
 

@@ -25,9 +25,11 @@ pytestmark = test_console_browser.pytestmark
 window, world = test_console_browser.window, test_console_browser.world
 TITLE = "Ten things we learned about roasting coffee at home in 2026"
 AXE = """;const done = arguments[0];
-axe.run({iframes: false}).then((result) => done(
+axe.run({iframes: false, resultTypes: ["violations"], ...OPTIONS}).then((result) => done(
   result.violations.filter((each) => ["serious", "critical"].includes(each.impact))
     .map((each) => [each.id, each.nodes.map((node) => node.html)])))"""
+COLOUR_RULES = '{runOnly: ["color-contrast", "link-in-text-block"]}'
+"""The schemes differ only in their colours, so the other rules run once."""
 
 
 @pytest.fixture
@@ -48,7 +50,12 @@ async def check_page(window, name, selector):
         if folder := os.environ.get("SCREENSHOTS"):
             width, height = await window.run("return [innerWidth, innerHeight]")
             await window.picture(Path(folder) / f"{name}-{width}-{scheme}.png", width, height)
-        assert await window.wait_for((script.read_text() if scheme == "dark" else "") + AXE) == [], (name, scheme)
+        code = (
+            script.read_text() + AXE.replace("OPTIONS", "{}")
+            if scheme == "dark"
+            else AXE.replace("OPTIONS", COLOUR_RULES)
+        )
+        assert await window.wait_for(code) == [], (name, scheme)
 
 
 async def alert_link(world, office, command_id):

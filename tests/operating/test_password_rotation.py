@@ -80,10 +80,10 @@ async def notify(at):
         assert await channel.receive(60) == [b"hello"]
 
 
-@pytest.mark.parametrize("use", [write, read, hot_read, vacuum, notify])
-async def test_each_kind_of_connection_rereads_the_password_file(desk, database, use):
+async def test_each_kind_of_connection_rereads_the_password_file(desk, database):
     async with open_installation(load_config(desk.home)) as at:
-        for password in ("hunter2", "hunter3"):
+        for number, use in enumerate(2 * [write, read, hot_read, vacuum, notify], start=2):
+            password = f"hunter{number}"
             await use(at)
             database.write(password)
             database.rotate(password)
