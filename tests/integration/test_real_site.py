@@ -18,6 +18,7 @@ from tests.pictures import png
 
 PIVOT = "PUBLISH_WORDPRESS_POST"
 FRAME = '<p>Watch this.</p>\n<iframe src="https://video.example/1"></iframe>'
+STATUS_ONLY = "add_action('template_redirect', function () { status_header(%d); exit; });"
 
 
 class Blog:
@@ -71,6 +72,7 @@ class Blog:
         command_id, subject = await self.waiting(**arguments)
         receipt = await self.approved(command_id)
         assert subject["target"]["url"] == receipt["reference"]
+        assert "will change" not in subject["target"].get("url_note", "")
         assert "losses" not in subject
         return command_id, int(receipt["resource_id"])
 
@@ -156,8 +158,12 @@ async def test_retry_after_is_ignored_only_for_wordpress_maintenance_mode(blog, 
         assert (await blog.world.ports.wordpress["blog"].rendering(post_id="1")).retry_after_s == delay
 
 
-async def test_rendering_loss_not_shown_to_the_approver_is_reported_as_drift(blog):
+async def test_a_page_that_is_unreachable_or_loses_content_is_reported(blog):
     first, _ = await blog.published(content=FRAME, content_format="html")
+    with blog.plugin(STATUS_ONLY % 503):
+        assert await blog.audit(first) == [("UNREADABLE", "page_unreachable")]
+    with blog.plugin(STATUS_ONLY % 404):
+        assert await blog.audit(first) == [("DRIFT", "public_page")]
     second, _ = await blog.waiting(version=2, content=FRAME + "<p>More.</p>", content_format="html")
     with blog.plugin("add_filter('the_content', fn($html) => strip_tags($html, '<p>'));"):
         assert await blog.audit(first) == [("DRIFT", "public_page")]
@@ -167,16 +173,11 @@ async def test_rendering_loss_not_shown_to_the_approver_is_reported_as_drift(blo
     assert not edited_fields(facts), "Remit's own update is not an outside edit"
 
 
-async def test_an_unreachable_page_is_reported_not_verified(blog):
-    php = "add_action('template_redirect', function () { status_header(%d); exit; });"
-    first, _ = await blog.published()
-    with blog.plugin(php % 503):
-        assert await blog.audit(first) == [("UNREADABLE", "page_unreachable")]
-    with blog.plugin(php % 404):
-        assert await blog.audit(first) == [("DRIFT", "public_page")]
-        second, _ = await blog.waiting(version=2, content="Something else.")
-        assert "HTTP 404" in (await blog.approved(second, "unreachable"))["data"]["page_detail"]
-        assert await blog.audit(second) == []
+async def test_a_page_that_was_never_reached_is_not_verified_and_is_no_drift(blog):
+    with blog.plugin(STATUS_ONLY % 404):
+        command_id, _ = await blog.waiting()
+        assert "HTTP 404" in (await blog.approved(command_id, "unreachable"))["data"]["page_detail"]
+        assert await blog.audit(command_id) == []
 
 
 async def test_stale_cache_is_distinguished_from_a_wrong_page(blog):
@@ -287,22 +288,34 @@ async def test_a_post_restored_from_the_trash_is_not_published_twice(blog):
     assert page(subject["target"]["url"])[0] == 404
 
 
-@pytest.mark.parametrize(
-    "structure", ["/%year%/%monthnum%/%postname%/", "/archives/%post_id%", "/%category%/%postname%/"]
-)
-async def test_the_approver_sees_the_real_permalink(blog, structure):
-    php = f"""
+def permalinks(structure):
+    return f"""
         add_filter('pre_option_permalink_structure', fn() => '{structure}');
         add_filter('pre_option_rewrite_rules', function () {{
             $GLOBALS['wp_rewrite']->matches = 'matches';
             return $GLOBALS['wp_rewrite']->rewrite_rules();
         }});"""
-    with blog.plugin(php):
+
+
+@pytest.mark.parametrize(
+    "structure", ["/%year%/%monthnum%/%postname%/", "/archives/%post_id%", "/%category%/%postname%/"]
+)
+async def test_the_approver_sees_the_real_permalink(blog, structure):
+    with blog.plugin(permalinks(structure)):
         await blog.published(article=f"{blog.name}-new", slug=f"{blog.name}-new")
         blog.create("categories", name=blog.name)
         blog.create("posts", slug=blog.name, title="Old", date="2019-03-01T10:00:00")
         command_id, _ = await blog.published(take_over=True, categories=[blog.name])
         assert (await blog.world.view(command_id)).reference != blog.url
+
+
+async def test_the_approver_is_told_when_a_new_category_will_change_a_dated_url(blog):
+    with blog.plugin(permalinks("/%year%/%category%/%postname%/")):
+        blog.create("categories", name=blog.name)
+        blog.create("posts", slug=blog.name, title="Old", date="2019-03-01T10:00:00")
+        command_id, subject = await blog.waiting(take_over=True, categories=[blog.name])
+        assert "will change" in subject["target"]["url_note"]
+        assert (await blog.approved(command_id))["reference"].endswith(f"/2019/{blog.name}/{blog.name}/")
 
 
 @pytest.mark.parametrize("plugin", [False, True])

@@ -324,12 +324,26 @@ async def _expected_permalink_fields(
         existing = await site_of(ports, context).rendering(post_id=params.post_id)
         if isinstance(existing, CannotTell):
             return existing
+        if _changes_category_in_url(params, draft, existing):
+            return {
+                "url": live_url(_expected_url(existing, params), params.url),
+                "url_note": "This URL will change, because it contains the post's current category.",
+            }
         source = existing
     note = {"url_note": "The date in this URL will be the date of publication."} if not moves else {}
     return {
         "url": live_url(_expected_url(source, params), params.url),
         **(note if source is draft and draft.dated else {}),
     }
+
+
+def _changes_category_in_url(params: PublishParams, draft: Rendering, existing: Rendering) -> bool:
+    """Whether the post gets the draft's categories, and their permalinks differ in more than dates and IDs."""
+    if params.edit is not None and "categories" not in params.named:
+        return False
+    if set(draft.categories) == set(existing.categories):
+        return False
+    return re.sub(r"\d", "", draft.permalink) != re.sub(r"\d", "", existing.permalink)
 
 
 async def _describe_replaced_post(ports: Ports, context: StepContext, post_id: str) -> dict[str, Any] | CannotTell:
