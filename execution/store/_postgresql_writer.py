@@ -9,6 +9,7 @@ A batch of reads whose queries are known in advance takes one round trip, which 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import compress
@@ -39,6 +40,7 @@ from execution.store.driver_errors import IDLE_TIMEOUT, LOCK_TIMEOUT, can_retry,
 from execution.store.errors import Stale
 from execution.store.statements import fetch_and_commit, send_together
 
+_LOG: Final = logging.getLogger("remit.store")
 _LOST_KEPT_MAX: Final = 1_000
 
 
@@ -75,14 +77,20 @@ class PostgresqlWriter:
                 self._write(conn, jobs)
             if broken.error is None:
                 if self._has_lost_again(jobs):
-                    # The jobs have their results already. If this fails, a later claim tries again.
-                    with ExceptionCapture(), self._pool.borrow() as conn:
-                        locking.end_stalled_batches(conn)
+                    self._end_stalled_batches()
                 return
             if not connected or not left or not can_retry(broken.error):
                 fail_jobs(jobs, store_error(broken.error))
                 return
             was_blocked = sqlstate(broken.error) == LOCK_TIMEOUT
+
+    def _end_stalled_batches(self) -> None:
+        """Never raises, because the jobs have their results already. A later claim tries again."""
+        with ExceptionCapture() as broken, self._pool.borrow() as conn:
+            locking.end_stalled_batches(conn)
+        if broken.error is not None:
+            cause = sqlstate(broken.error) or type(broken.error).__name__
+            _LOG.warning("could not end stalled journal transactions: %s", cause)
 
     def _has_lost_again(self, jobs: Sequence[StoreJob]) -> bool:
         """Whether a unit lost twice at one version of its saga, so that the winner may never have committed.
