@@ -92,7 +92,7 @@ COLD = (
 """Tests whose processes start normally. Elsewhere `tests.stage.starter` forks them with Remit already imported."""
 ALSO_ON_POSTGRESQL = (
     "tests/integration/declared/test_openapi.py::test_no_rule_approves",
-    "tests/integration/declared/test_repeats.py::test_a_restart_recurs",
+    "tests/integration/declared/test_repeats.py::test_restart_call_can_be_repeated",
     "tests/e2e/test_erasable_intents.py::test_the_approver",
     "tests/integration/test_history_cost.py::test_a_spent_rule",
     "tests/integration/wrapped/test_undo.py::test_an_undo_never_overwrites",
@@ -103,7 +103,7 @@ ALSO_ON_POSTGRESQL = (
     "tests/operating/test_console.py::test_review_can_be_ruled_on_in_the_console",
     "tests/operating/test_console.py::test_console_actions_are_signed_recorded_and_applied",
     "tests/operating/test_console_pages.py::test_paging",
-    "tests/operating/test_console_pages.py::test_search",
+    "tests/operating/test_console_pages.py::test_command_list_can_be_searched",
     "tests/operating/test_passkeys.py::test_an_invitation_works_once",
     "tests/operating/test_verbs.py::test_reauthorize_resumes_a_command_whose_grant_expired",
     "tests/reads/test_governance.py::test_each_read_runs_once",
