@@ -9,7 +9,8 @@ VENV ?= .venv
 BIN := $(VENV)/bin
 PIP = $(BIN)/python -m pip --disable-pip-version-check --no-input --quiet
 # The locks are complete, so dependencies are not resolved again and a new upstream release cannot break the install.
-INSTALL = $(PIP) install --no-deps --require-hashes --only-binary=:all:
+# UV names a uv program that installs them faster than pip does. The scripts of `make services` also use it.
+INSTALL = $(if $(UV),$(UV) pip install --quiet --python $(BIN)/python,$(PIP) install) --no-deps --require-hashes --only-binary=:all:
 COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-emit-index-url \
   --fork-strategy fewest --no-annotate pyproject.toml build-requirements.in
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
@@ -114,6 +115,9 @@ $(VENV)/.made:
 	  else echo "Python's venv module is incomplete. On Debian and Ubuntu: sudo apt install python3-venv" >&2; exit 1; fi; }
 	$(PYTHON) -m venv --clear $(VENV)
 	touch $@
+
+$(BIN)/uv: | $(VENV)/.made
+	$(PIP) install --no-deps --require-hashes -r <(sed -n '/^uv==/,/[^\\]$$/p' requirements-dev.lock)
 
 # hatchling is in both locks, so the editable install builds without fetching anything.
 $(VENV)/.run: requirements.lock pyproject.toml | $(VENV)/.made

@@ -10,16 +10,6 @@ if [ "$(id -u)" = 0 ]; then cache=/var/cache/remit; else cache=${XDG_CACHE_HOME:
 cache=$cache/clients
 
 # Where tests/testbeds/clients.py looks. `installed` is written last, so that a folder that has it is whole.
-python_client() { # NAME
-  local lock=$here/$1.lock into=$cache/$1
-  if cmp -s "$lock" "$into/installed"; then return; fi
-  rm -rf "$into"
-  "${PYTHON:-python3}" -m venv "$into"
-  "$into/bin/python" -m pip --disable-pip-version-check --no-input --quiet install \
-    --no-deps --no-compile --require-hashes --only-binary=:all: -r "$lock"
-  cp "$lock" "$into/installed"
-}
-
 node_packages() { # FOLDER_OF_THE_LOCK NAME
   local from=$1 into=$cache/$2
   if cmp -s "$from/package-lock.json" "$into/installed"; then return; fi
@@ -41,7 +31,7 @@ agent_programs() {
 }
 
 for lock in "$here"/*.lock; do
-  python_client "$(basename "$lock" .lock)"
+  "$here/../locked_environment.sh" "$lock" "$cache/$(basename "$lock" .lock)" --only-binary=:all:
 done
 node_packages "$here" node
 agent_programs
