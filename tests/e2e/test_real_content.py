@@ -3,7 +3,7 @@
 Each case in `content_cases.json` has:
 
     before     terms and posts that the site already has. `A > B` is B under A; `herb {1..21}` is 21 names.
-    proposals  arguments of propose_publish, published in turn. One with `version` continues the same article.
+    proposals  arguments of propose_publish, published in turn. One with `version` continues the first article.
     stopped    the problem that the agent must be told, and the correction that must then work on the next call.
     expected   patterns for the last page and approval screen, and the post's exact terms.
 """
@@ -139,7 +139,7 @@ def terms_of(site, url, taxonomy):
 @pytest.mark.parametrize("name", CASES)
 def test_public_page_shows_the_approved_content(name, wordpress, writer):
     case, urls = CASES[name], {}
-    writer.home.issue("--uses", "2")
+    writer.home.issue("--uses", "3")
     with ExitStack() as cleanup:
         prepare(wordpress, case.get("before", {}), cleanup)
         for number, proposal in enumerate(case["proposals"]):

@@ -1,15 +1,10 @@
 """An editor's agent withdraws what it proposed, and is told truthfully whether a plan's edits are live."""
 
-import pytest
-
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import applied, edit, edit_of, paragraph, stored, swap
 
-pytestmark = pytest.mark.services
 
-
-async def test_waiting_edits_are_withdrawn_and_a_plan_is_live_until_one_is_changed(real_room):
-    room = real_room
+async def test_waiting_edits_are_withdrawn_and_a_plan_is_live_until_one_is_changed(room):
     posts = [await room.write(title=fresh_name(), content=paragraph("Alder Bakery")) for _ in range(2)]
     first, second = [await edit_of(room, post) | swap("Alder", "Birch") for post in posts]
     plan = await room.propose(**first, more_edits=[second])

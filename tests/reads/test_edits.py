@@ -1,4 +1,7 @@
-"""An agent edits posts and saves drafts on a real WordPress where people keep working."""
+"""An agent edits posts and saves drafts on a site where people keep working.
+
+It is a real WordPress, except where only the journal is the subject.
+"""
 
 import asyncio
 import contextlib
@@ -100,7 +103,8 @@ def site(real_room):
     return Site(real_room)
 
 
-async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(site):
+async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(room):
+    site = Site(room)
     number = await site.post()
     arguments = (await site.room.query(post=str(number)))["edit"]["arguments"]
     first = await site.room.propose(**arguments, **TYPO)
@@ -113,6 +117,8 @@ async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(site):
     assert "<del>receive</del>" in (await site.screens(second))[0]
     await site.approve(second)
     assert (await site.stored(number))["content"] == CONTENT.replace("recieve", "get")
+    other = (await site.room.query(post=str(number)))["edit"]["arguments"] | {"article_id": "other", "title": "Mine"}
+    assert (await site.room.propose(**other))["code"] == "post_already_managed"
 
 
 async def test_edit_changes_only_its_own_fields_despite_concurrent_manual_edits(site):
@@ -192,12 +198,10 @@ async def test_mistakes_are_refused_with_their_cause(site):
     ):
         assert (await site.room.propose(**arguments | change)).get("code") == code, list(change)
     assert (await site.edit(number, meta_description="No plugin stores this."))["error_code"] == "nothing_to_change"
-    await site.approve(await site.edit(number, **TYPO))
-    other = (await site.room.query(post=str(number)))["edit"]["arguments"] | {"article_id": "other", "title": "Mine"}
-    assert (await site.room.propose(**other))["code"] == "post_already_managed"
 
 
-async def test_a_retry_and_an_operators_repeat_work_after_the_read_has_expired(site):
+async def test_a_retry_and_an_operators_repeat_work_after_the_read_has_expired(room):
+    site = Site(room)
     number = await site.post()
     arguments = (await site.room.query(post=str(number)))["edit"]["arguments"] | TYPO
     first, key = await site.room.propose(**arguments), f"--operator-key {site.room.desk.home}/operators/olivia.pem"
