@@ -87,12 +87,13 @@ async def lived(folder: Path, program: tuple[str, ...] = ("-m", "server"), propo
     await asyncio.to_thread(home.issue, "--uses", "9", "--open", "9")
     async with agent(home, extra=home.extra) as writer:
         first = (await writer.propose(content=CONTENT, notify=["team"], wait_seconds=0))["command_id"]
-        await writer.settled(first)
+        shown = (await writer.settled(first))["approval"]["content_hash"]
         others = [
             (await writer.propose(article_id=f"article-{number}", content=f"{CONTENT}{number}", wait_seconds=0))
             for number in range(1, proposals)
         ]
-        assert (await asyncio.to_thread(home.approve, first)).code == 0
+        signed = ("--hash", shown, "--operator-key", str(home.operator_key))
+        assert (await asyncio.to_thread(home.remit, "approve", first, *signed)).code == 0
         for proposed in ({"command_id": first}, *others):
             await writer.settled(proposed["command_id"])
     return await read(home)

@@ -86,8 +86,8 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
     notes = tmp_path / "notes.json"
     server = [sys.executable, str(ROOT / "tests/testbeds/notes_mcp.py"), str(notes)]
     wrap = [*REMIT, "wrap", "notes", "--yes", "--home", desk.home, "--", *server]
-    subprocess.run(wrap, env=recorder.environment, stdin=subprocess.DEVNULL, check=True)
-    recorder.take()
+    unrecorded = recorder.environment | {"PYTHONPATH": str(ROOT)}
+    subprocess.run(wrap, env=unrecorded, stdin=subprocess.DEVNULL, check=True)
 
     def remit(*words):
         command = [*REMIT, *words, "--json", "--home", desk.home]

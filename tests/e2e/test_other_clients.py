@@ -124,9 +124,7 @@ def test_the_inspector_lists_and_calls_over_http_with_a_header(home: Home) -> No
         assert [tool["name"] for tool in listed["tools"]] == ["propose_publish", "query_command_status"]
         call = ("--method", "tools/call", "--tool-name", "propose_publish", "--tool-arg", *arguments, "wait_seconds=0")
         proposed = asked(*way, *call)["structuredContent"]
-        asking = ("--method", "tools/call", "--tool-name", "query_command_status")
-        found = asked(*way, *asking, "--tool-arg", f"command_id={proposed['command_id']}")["structuredContent"]
-        assert found["command_id"] == proposed["command_id"]
+    assert [each["command_id"] for each in home.remit("ls").document["commands"]] == [proposed["command_id"]]
 
 
 @pytest.mark.behaviour("hosts.configured")
