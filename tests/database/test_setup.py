@@ -174,6 +174,27 @@ async def test_running_it_again_adds_new_tables_and_keeps_the_choices(pg, desk):
         assert rows_as(desk, pg, "reader", sql) == "denied"
 
 
+async def test_running_it_again_rotates_a_password_without_a_restart(pg, desk):
+    pg.sql(SHOP)
+    await wrapped(desk, pg)
+    file = desk.home / "secrets/shop.writer_password"
+    old_login = {"user": section(desk)["writer"], "password": file.read_text().strip()}
+    change = {"title": "Rename", "statements": [{"sql": "UPDATE users SET name = 'Anna'", "rows": 1}]}
+    async with connected(desk) as agent:
+        waiting = await agent.propose("shop_sql", change)
+        with psycopg.connect(pg.url, **old_login) as old:
+            file.write_text("a-new-password-for-the-writer\n")
+            await wrapped(desk, pg)
+            old.execute(
+                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+                "WHERE usename = current_user AND pid <> pg_backend_pid()"
+            )
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+    assert pg.sql("SELECT name FROM users") == [("Anna",)]
+    with pytest.raises(psycopg.OperationalError, match="password authentication failed"):
+        psycopg.connect(pg.url, **old_login)
+
+
 async def test_unwrap_prints_sql_that_removes_everything(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db)
