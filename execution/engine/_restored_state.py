@@ -26,6 +26,7 @@ from execution.core.next_action import Next, close_reviews
 from execution.core.outcomes import CannotTell
 from execution.core.states import State, Verdict
 from execution.core.unit_of_work import UnitOfWork
+from execution.engine._group_preview import find_change
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.store import registry
 from execution.store._groups import load_documents
@@ -94,13 +95,33 @@ async def objection_to_continuing(drive: LeasedSaga, review: Review) -> str | No
     """Return why a restored plan may not continue: `continue` says that none of its remaining calls has run."""
     if review.verdict != Verdict.CONTINUE or not _is_restore_review(drive.saga, review):
         return None
-    record = await drive.env.store.hot(partial(_load_record, drive.saga))
-    if record is None:
-        return None
-    found = await drive.with_heartbeat(_compare_plan(drive.env, drive.saga.root, record))
+    found = await drive.with_heartbeat(_has_changed(drive.env, drive.saga))
     if isinstance(found, CannotTell):
         return "cannot_be_read"
-    return STATE_CHANGED if found.changed else None
+    return STATE_CHANGED if found else None
+
+
+async def _has_changed(env: WorkerContext, saga: SagaState) -> bool | CannotTell:
+    record = await env.store.hot(partial(_load_record, saga))
+    if record is not None:
+        found = await _compare_plan(env, saga.root, record)
+        if isinstance(found, CannotTell):
+            return found
+        if found.changed or not found.unknown:
+            return bool(found.changed)
+    return await _differs_from_preview(env, saga)
+
+
+async def _differs_from_preview(env: WorkerContext, saga: SagaState) -> bool | CannotTell:
+    """Compare the calls that have no readings, such as a connector's. The preview holds only until the first call.
+
+    A plan that differs would fail at its start anyway, and would then report that none of its calls had run.
+    """
+    approval = saga.approval_pending_or_given()
+    if approval is None or progress_of(saga).calls or saga.root.ending is not None:
+        return False
+    found = await find_change(env, saga.root, approval.subject)
+    return found if isinstance(found, CannotTell) else found is not None
 
 
 def _is_restore_review(saga: SagaState, review: Review) -> bool:

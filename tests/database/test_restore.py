@@ -8,7 +8,16 @@ from tests.connectors import connected
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import arguments, numbers
 from tests.integration.wrapped.profiled import until
-from tests.integration.wrapped.test_restore import back_up, found_not_run, operator, reaches, restored, reviews, rule
+from tests.integration.wrapped.test_restore import (
+    back_up,
+    found_not_run,
+    operator,
+    propose_plan,
+    reaches,
+    restored,
+    reviews,
+    rule,
+)
 
 pytestmark = pytest.mark.slow
 SCHEMA = f"""
@@ -50,3 +59,27 @@ async def test_calls_that_did_not_run_can_be_approved_rejected_or_cancelled(db, 
         for status in (unwanted, approved, edited):
             await reaches(agent, status, "FAILED")
     assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [5, 5, 0, 0, 70, 0]
+
+
+async def test_a_plan_whose_rows_have_changed_cannot_continue(db, tmp_path):
+    db.sql(SCHEMA)
+    desk = await asyncio.to_thread(home_for, db, tmp_path)
+    async with connected(desk, "--open", "20") as agent:
+        updated = await propose_plan(agent, (TOOL, add_credit(1)), (TOOL, add_credit(2)))
+        deleted = await propose_plan(agent, (TOOL, arguments("DELETE FROM account WHERE id = 3")))
+        waiting = await propose_plan(agent, (TOOL, add_credit(4)), (TOOL, add_credit(5)))
+        back_up(desk)
+        for status in (updated, deleted):
+            assert (await agent.approve(status))["state"] == "SUCCESS"
+
+    async with restored(desk) as agent:
+        await until(lambda: len(desk.remit("review", "ls").document["reviews"]) == 3)
+        for status in (updated, deleted):
+            assert await rule(desk, status, "continue") == "refused: state_changed"
+            assert await rule(desk, status, "abandon") is None
+            assert "calls may have run" in (await reaches(agent, status, "PARTLY_DONE"))["say_to_user"]
+        assert await rule(desk, waiting, "continue") is None
+        await operator(desk, "freeze", "off")
+        await desk.approve(waiting)
+        await reaches(agent, waiting, "SUCCESS")
+    assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [5, 5, 5, 5, 0]
