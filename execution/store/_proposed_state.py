@@ -8,22 +8,26 @@ from dataclasses import replace
 from sqlalchemy import Connection
 
 from execution.core._attachments import AttachmentKind
-from execution.core._groups import link_of
+from execution.core._groups import link_of, progress_of
 from execution.core._readings import Readings, from_document
 from execution.store import _attachments, registry
 from execution.store._groups import load_document
-from execution.store._saved_values import SavedValues
+from execution.store._saved_values import SavedValues, load_saved_values
 
 
 def load_proposed_state(conn: Connection, root_id: str) -> Readings | None:
-    """Return the command's readings. A call of a plan has only the digests that its plan took."""
+    """Return the command's readings. A call of a plan has its plan's digests, as the earlier calls left them."""
     if (own := _load_readings(conn, root_id)) is not None:
         return own
     root = registry.find(conn, root_id)
     link = link_of(root) if root else None
     if link is None or link.rollback:
         return None
-    return readings_of_call(_load_readings(conn, link.group_id) or {}, link.position) or None
+    proposed = readings_of_call(_load_readings(conn, link.group_id) or {}, link.position)
+    if not proposed:
+        return None
+    earlier_calls = progress_of(registry.load_saga(conn, link.group_id)).calls[: link.position - 1]
+    return after_writes(proposed, (load_saved_values(conn, each) for each in earlier_calls))
 
 
 def call_reading_name(position: int, name: str) -> str:

@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from execution.engine import _groups
 from tests.integration.wrapped.console import count_of, operating
 from tests.integration.wrapped.profiled import FILES, approved, edit, graph, move, serving, undo, until, write
 from tests.testbeds.third_party.servers import HERE, memory_server
@@ -271,6 +272,32 @@ async def test_a_plan_that_was_backed_up_during_a_write_repeats_nothing(desk, tm
             assert await reviews(desk) == {}
     assert contents(notes) == {"b": "budget for 2027\n", "c": "b\n"}
     assert len((relay / "writes").read_text().split()) == (2 if last_call_ran else 3)
+
+
+@pytest.mark.parametrize("second_call_ran", [False, True])
+async def test_a_call_of_a_plan_is_compared_with_what_the_earlier_calls_left(desk, notes, monkeypatch, second_call_ran):
+    note = notes / "a"
+    note.write_text("old\n")
+    admit = _groups._admit
+
+    async def back_up_after_admission(drive, now, link):
+        result = await admit(drive, now, link)
+        if link.position == 2:
+            back_up(desk)
+        return result
+
+    monkeypatch.setattr(_groups, "_admit", back_up_after_admission)
+    async with serving(desk) as agent:
+        status = await propose_plan(agent, write(note, "first\n"), write(note, "second\n"))
+        assert (await approved(agent, status))["state"] == "SUCCESS"
+    if not second_call_ran:
+        note.write_text("first\n")
+    modified_at = note.stat().st_mtime_ns
+    async with restored(desk) as agent:
+        await operator(desk, "freeze", "off")
+        await reaches(agent, status, "SUCCESS")
+    assert note.read_text() == "second\n"
+    assert (note.stat().st_mtime_ns == modified_at) == second_call_ran
 
 
 async def test_a_call_that_cannot_be_read_is_listed_once_under_its_title(desk, tmp_path):
