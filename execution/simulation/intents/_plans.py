@@ -18,6 +18,7 @@ from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.catalog import Catalog, ToolServer
 from execution.core._groups import RESTORED, is_group, link_of
+from execution.core._restored_steps import STATE_CHANGED
 from execution.core._undo import undoes
 from execution.core.command import Review, SagaState, parse_params
 from execution.core.events import canonical
@@ -196,6 +197,8 @@ class PlanSchedule(WatchedSchedule):
             call = self._sagas[undoes(saga.root) or saga.root.command_id]
             step = saga.member(review.command_id).command_type.lower()
             found = self._world.has_effect(parse_params(call.root.params)["plan"]["arguments"], step)
+            if not found and self._lost_writes and review.cause == STATE_CHANGED:
+                return Verdict.ABANDON  # a lost rollback has changed the file, so `absent` is refused
             return Verdict.PRESENT if found else Verdict.ABSENT
         return Verdict.ABANDON if Verdict.ABANDON in review.verdicts else Verdict.CONTINUE
 
