@@ -107,7 +107,8 @@ def entry(dialect: Dialect, change: RowChange, irreversible: str) -> Change:
             return None
         return {name: shown(dialect, table, name, row[name], chars_max, starts[name]) for name in names}
 
-    cautions = [f"through its foreign key to {change.cause}"] if change.cause else []
+    effect = "changes" if is_update else "deletes"
+    cautions = [f"a foreign key to {change.cause} also {effect} rows of {table.label}"] if change.cause else []
     if is_update and not change.alters(change.written):
         cautions.append("no value changes")
     name = row_name(dialect, table, change.before or change.row)

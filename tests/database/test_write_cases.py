@@ -60,6 +60,7 @@ async def test_a_deletion_shows_its_cascade_and_is_undone(db, tmp_path):
         stale = await agent.propose(TOOL, delete)
         page = await agent.page(stale)
         assert all(name in page for name in ("ticket 7", *(f"message {n}" for n in range(1, 13))))
+        assert "a foreign key to ticket also deletes rows of message" in page
         db.sql("INSERT INTO message VALUES (13, 7, 'new')")
         before = dump(db)
         assert (await agent.approve(stale))["error_code"] == "current_value_changed"
