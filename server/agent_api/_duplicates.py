@@ -11,6 +11,8 @@ from server.agent_api.results import CommandStatus
 RETRY_MS: Final = 300_000
 """For this long after an article or service was verified, a duplicate gets the response that its first call missed."""
 
+_EARLIER_RESULT: Final = "That request ran, and the result shown is from that run."
+
 
 def as_duplicate(
     answer: CommandStatus, view: CommandView, accepted: AcceptedProposal, now_ms: int, known: Duplicate | None = None
@@ -38,13 +40,13 @@ def as_duplicate(
         changes["verified"] = None
     elif is_custom_effect or (view.live and (is_old or view.answers.diverged)):
         changes |= {
-            "say_to_user": f"{opening} It ran then. {caveat}",
+            "say_to_user": f"{opening} That request ran. {caveat}",
             "live": False,
             "url": answer.url if is_custom_effect else None,
             "verified": None if answer.verified else answer.verified,
         }
         if any("output" in result for result in view.results.values()):
-            changes["say_to_user"] = f"{opening} It ran then, and the result shown is from that time. {caveat}"
+            changes["say_to_user"] = f"{opening} {_EARLIER_RESULT} {caveat}"
     elif view.done and view.live:  # "nothing was done" could be taken to deny the effect that the status confirms
         changes["say_to_user"] = f"Nothing changed now. {answer.say_to_user}"
     if known is not None and known.earlier.command_id == view.command_id:
@@ -59,7 +61,7 @@ def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[st
     """Unless the write still shows or this looks like a plain retry, the agent must not take it for a success."""
     earlier = known.earlier
     if known.is_shown:
-        said = f"{opening} It ran then, and the result shown is from that time. Remit has checked that it is in effect."
+        said = f"{opening} {_EARLIER_RESULT} Remit has checked that it is in effect."
         return {"say_to_user": said, "live": True}
     if known.is_shown is None and not (earlier.is_delivered or earlier.has_moved_on):
         return {}
@@ -68,7 +70,7 @@ def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[st
         return {"next_action": "fix_input", "problems": [problem], "fix": "Follow `to_repeat`."}
     gone = "was undone later" if view.undone_by else "is no longer in effect"
     changes = {
-        "say_to_user": f"{opening} It ran then, but {gone}.",
+        "say_to_user": f"{opening} That request ran, but {gone}.",
         "live": False,
         "next_action": "fix_input",
         "problems": ["Nothing was done now, and the object no longer shows the earlier call."],

@@ -66,7 +66,7 @@ async def test_a_duplicate_says_that_its_result_is_old(desk, upstream):
     async with desk.serving() as agent:
         await agent.run("notes_save", {"text": "a"})
         again = await agent.propose("notes_save", {"text": "a"})
-    assert "from that time" in again["say_to_user"]
+    assert "from that run" in again["say_to_user"]
     assert "out of date" in again["untrusted"]["note"]
     assert len(upstream.received()) == 1
 
