@@ -133,6 +133,7 @@ class _UndoSupport:
             raise undo_refusal(f"Its approver was told that it cannot be undone. {outlook.note}")
         if self.original.write.save is not None and load_saved_values(conn, saga.root.command_id).before is None:
             raise undo_refusal(
-                f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless erased."
+                f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless it is erased "
+                "or the journal is restored from a backup made before the write."
             )
         return FrozenUndo(steps=[_UNDO_STEP])

@@ -337,7 +337,8 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
         before, after = from_document(saved.before), from_document(saved.after)
         if before is None:
             raise undo_refusal(
-                f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless erased."
+                f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless it is erased "
+                "or the journal is restored from a backup made before the write."
             )
         if after is None or not all(each.digest for each in after.values()):
             raise undo_refusal(

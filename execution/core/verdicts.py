@@ -170,7 +170,7 @@ def describe_review(saga: SagaState, review: Review) -> str:
             "theme, plugins and cache."
         )
     if review.cause == RESTORED:
-        return _describe_restored_plan(facts)
+        return f"{_describe_restored_plan(facts)} `remit status {review.root_id}` lists the calls."
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
     return words.format(

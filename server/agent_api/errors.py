@@ -98,7 +98,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "withdrawal_under_way": "A request to unpublish this article is unfinished. Stop and tell the user, who can "
         "approve or reject it.",
         "not_live": "Only the live version of an article can be withdrawn.",
-        "frozen": "An operator has frozen changes, so the proposal was not accepted. Tell the user.",
+        "frozen": "Changes are frozen, so the proposal was not accepted. Tell the user.",
         "repeat_of_unknown": "`repeat_of` is not a command of this version. Remove it, or use query_command_status "
         "to find the ID.",
         "repeat_of_not_newest": "`repeat_of` must be the newest command of this version. query_command_status lists "

@@ -68,7 +68,8 @@ def restore(
     steps = [
         "\nWrites are frozen, because Remit cannot know what was sent after the backup.",
         "If Remit did not run after it, run `remit confirm-move`. Otherwise:",
-        "  1. Run `remit checkpoint --restart`, then `remit up`.",
+        "  1. Run `remit checkpoint --restart`, then `remit up`. Wait until the old processes have been stopped for "
+        "two minutes.",
         "  2. Remit settles what it can read. Check each item left in `remit review ls` in its system, and rule on it.",
         "  3. Approved commands in `remit ls` will run, so cancel any that you stopped after the backup.",
         "  4. Run `remit freeze off`, and add your approval rules again (`remit rule ls` lists them).",
