@@ -99,7 +99,10 @@ async def decide_a_selection(window, url, agent, notes):
     assert (await window.run(SELECTED), await window.text("#count")) == ([True, False, False, False], "4")
     await check_page(window, "inbox", ".new")
     await window.press("#approve-selection")
-    await window.find("#results .state.good")
+    approved = statuses[0]["command_id"]
+    await window.find(f"#proposals:not(:has([data-id={approved}]))")  # the old page keeps its selected row
+    await window.find(f"#results [href$={approved}] .state.good")
+    assert await window.run(SELECTED) == [False] * 3
 
     for status in statuses[1:]:
         await window.press(f"[data-id={status['command_id']}] input")
