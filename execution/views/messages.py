@@ -156,7 +156,7 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> str:
     if root.state is State.SUCCESS:
         gaps = (f" An operator skipped these steps: {', '.join(told.given_up)}." if told.given_up else "") + found
         if told.overtaken:
-            gaps = f" No {' and no '.join(told.overtaken)} is on record: Remit found it already {past}.{gaps}"
+            gaps = f" No {' and no '.join(told.overtaken)} is on record: it was {past} already.{gaps}"
         if presenter.is_only_accepted():
             return _accepted_message(what, told) + gaps
         if told.proven and told.later is None:
