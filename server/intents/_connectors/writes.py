@@ -42,8 +42,11 @@ _MESSAGES: Final = {NOT_SAVED: "Remit could not save the earlier state for an un
 class WriteTool:
     """One write of the connector that `[intent.SYSTEM]` configures."""
 
-    def __init__(self, system: str, connector: Connector, write: Write, places: Mapping[str, Place]) -> None:
+    def __init__(
+        self, system: str, connector: Connector, write: Write, places: Mapping[str, Place], hooks: Hooks | None = None
+    ) -> None:
         self.write = write
+        self._hooks = hooks or Hooks()
         self._system = system
         self._places = places
         self._model = ToolModel(write.arguments)
@@ -65,7 +68,7 @@ class WriteTool:
             connector=connector,
             write=write,
         )
-        self._binding = self._intent.bind(places, Hooks())
+        self._binding = self._intent.bind(places, self._hooks)
 
     def server_tool(self) -> ServerTool:
         """Return the tool as agents get it."""
@@ -85,7 +88,7 @@ class WriteTool:
 
     def catalog_entry(self, limits: Mapping[str, Any]) -> CatalogEntry:
         """Return the intent with its undo. `limits` are those of `compile_intent`."""
-        compiled = compile_intent(self._intent, self._places, **limits)
+        compiled = compile_intent(self._intent, self._places, hooks=self._hooks, **limits)
         name = f"{compiled.name}.{self.write.name}"
         offered = compiled.tool
         assert offered is not None, "every compiled intent has a tool"
