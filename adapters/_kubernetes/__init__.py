@@ -24,7 +24,7 @@ _EVERY_WRITE: Final[dict[str, Any]] = {
 
 async def _check(api: Api) -> None:
     """Unlike /version, discovery needs a valid credential."""
-    if await api.read("/api/v1") is None:
+    if (await api.http.request("GET", "/api/v1")).status == 404 or await api.read("/api/v1") is None:
         raise Rejected("not_kubernetes", f"{api.settings.server} is not a Kubernetes API server.")
 
 

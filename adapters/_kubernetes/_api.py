@@ -6,18 +6,20 @@ import asyncio
 import json
 import re
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
-from adapters._kubernetes._fields import Object
+from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import NAMESPACE, Address, Kind, api_path, discovered_kinds
-from adapters._kubernetes._refusals import refusal
-from adapters._kubernetes.client import KubeClient
+from adapters._kubernetes._refusals import NO_ROUTE, confirms_absence, refusal
+from adapters._kubernetes.client import KubeClient, Response
 from adapters._kubernetes.settings import ALL_NAMESPACES, Settings
 from execution.api.model import Rejected, Unavailable
 
 PARALLEL_READS_MAX: Final = 6
 _T = TypeVar("_T")
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
+_GROUP_PATH: Final = re.compile(r"/apis/(?P<version>[^/]+/[^/]+)(/namespaces/[^/]+)?(/(?P<plural>[^/]+))?")
 _NAMESPACE_NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _OBJECT_NAME: Final = re.compile(r"(?!\.\.?\Z)[^/%\x00-\x1f\x7f]{1,253}")
 
@@ -34,16 +36,15 @@ class Api:
         await self.http.aclose()
 
     async def read(self, path: str, query: Mapping[str, str] | None = None, accept: str = "application/json") -> Any:
-        """Return the JSON at a path, or None if nothing is there."""
+        """Return the JSON at a path, or None if the API server confirms that nothing is there."""
         response = await self.http.request("GET", path, query=query, accept=accept)
         if response.status == 404:
-            return None
+            if confirms_absence(response, path) or await self._is_unserved(path):
+                return None
+            raise Unavailable(message=NO_ROUTE)
         if response.status != 200:
             raise refusal(response)
-        try:
-            return json.loads(response.body)
-        except ValueError:
-            raise Unavailable(message=f"{self.settings.server} did not respond with JSON.") from None
+        return self._document(response)
 
     async def read_if_possible(
         self, path: str, query: Mapping[str, str] | None = None, accept: str = "application/json"
@@ -52,7 +53,7 @@ class Api:
         response = await self.http.request("GET", path, query=query, accept=accept)
         if response.status == 429:
             raise refusal(response)
-        return json.loads(response.body) if response.status == 200 else None
+        return self._document(response) if response.status == 200 else None
 
     async def discover(self) -> tuple[list[Kind], list[str]]:
         """Return every kind, preferred versions first, and the API versions that did not respond."""
@@ -126,13 +127,46 @@ class Api:
 
     async def may(self, verb: str, address: Address) -> bool:
         """Ask whether the account may make a request that has no dry run. If the server cannot tell, assume so."""
+        return await self.permission(verb, address) is not False
+
+    async def permission(self, verb: str, address: Address) -> bool | None:
+        """Return whether the account may make a request, or None if the server does not review access."""
         attributes = {"verb": verb, "group": address.kind.group, "resource": address.kind.plural}
         attributes |= {"namespace": address.namespace, "name": "" if verb == "create" else address.name}
         if address.kind.label == NAMESPACE and verb != "create":
             attributes["namespace"] = address.name
         body = json.dumps({"spec": {"resourceAttributes": attributes}}).encode()
         response = await self.http.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body=body)
-        return response.status != 201 or bool(json.loads(response.body)["status"]["allowed"])
+        if response.status == 429 or response.status >= 500:
+            raise refusal(response)
+        if response.status not in (200, 201):  # an access proxy such as Teleport denies with 200
+            return None
+        return bool(dig(self._document(response), "status", "allowed"))
+
+    async def own_user(self) -> Object:
+        """Return the account's `username` and `groups`, or nothing before Kubernetes 1.28."""
+        response = await self.http.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=b"{}")
+        review = self._document(response) if response.status in (200, 201) else {}
+        return dig(review, "status", "userInfo") or {}
+
+    def _document(self, response: Response) -> Object:
+        with suppress(ValueError):
+            if isinstance(document := json.loads(response.body), dict):
+                return document
+        raise Unavailable(message=f"{self.settings.server} did not respond with JSON.")
+
+    async def _is_unserved(self, path: str) -> bool:
+        """Whether discovery lacks the path's kind. The API server then responds with a plain 404, like a gateway."""
+        found = _GROUP_PATH.match(path)
+        if found is None:
+            return False
+        groups = dig(await self.read_if_possible("/apis"), "groups")
+        if groups is None:
+            return False
+        if found["version"] not in (each["groupVersion"] for group in groups for each in group["versions"]):
+            return True
+        resources = dig(await self.read_if_possible(api_path(found["version"])), "resources")
+        return bool(resources and found["plural"]) and all(each["name"] != found["plural"] for each in resources)
 
     async def _is_current(self, kind: Kind) -> bool:
         """A custom resource's definition may have changed since discovery."""

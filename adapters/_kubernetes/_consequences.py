@@ -91,7 +91,7 @@ def _why_deletion_is_final(draft: Draft, dependents: Dependents) -> str:
     if dependents.lasting:
         return "Other objects are deleted with it, and Remit keeps no copy of them."
     if dig(draft.old, "metadata", "finalizers"):
-        return "Its finalizers may delete what it stands for outside the cluster."
+        return "Its finalizers may delete what it manages, inside or outside the cluster."
     if dig(draft.old, "metadata", "ownerReferences"):
         return "It belongs to another object, whose controller may replace it."
     return ""

@@ -34,6 +34,7 @@ class Draft:
         is_named_later: The name is generated, and differs from this one when the write is made.
         waits: An object of that name is being deleted, and must be gone first.
         fallback: What to send instead if an address in the request is taken.
+        dropped: The requested fields that the cluster will not store.
     """
 
     address: Address
@@ -47,6 +48,7 @@ class Draft:
     is_named_later: bool = False
     waits: bool = False
     fallback: Request | None = None
+    dropped: tuple[str, ...] = ()
 
     @property
     def action(self) -> ChangeAction:

@@ -32,7 +32,8 @@ async def dry_run(call: KubeCall, draft: Draft, live: Object | None, request: Re
     if response.status in (200, 201):
         return _with_result(draft, response)
     error = refusal(response, hide_values=draft.address.kind.is_secret)
-    if not (isinstance(error, Rejected) and _depends_on_plan(call, draft, response)):
+    is_refused = isinstance(error, Rejected) or response.status == 404  # a kind that is not defined yet has no route
+    if not (is_refused and _depends_on_plan(call, draft, response)):
         raise error
     if draft.before is None and f'namespaces "{draft.address.namespace}"' in error.message:
         await _validate_elsewhere(call, draft)

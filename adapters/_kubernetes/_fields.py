@@ -12,7 +12,7 @@ Object = dict[str, Any]
 MISSING: Final[Any] = object()
 ALLOCATED: Final = "(assigned by the cluster)"
 """Stands for a value that the real write will choose differently from the dry run."""
-_ITEM_KEYS: Final = ("mountPath", "name", "containerPort", "port")
+ITEM_KEYS: Final = ("mountPath", "name", "containerPort", "port")
 _PLAIN_KEY: Final = re.compile(r"[\w-]+", re.ASCII)
 
 
@@ -140,7 +140,7 @@ def _item_key(lists: list[Any]) -> str | None:
     """Return the field that identifies every item in each of the lists."""
     if not (all(isinstance(each, list) for each in lists) and any(lists)):
         return None
-    for key in _ITEM_KEYS:
+    for key in ITEM_KEYS:
         names = [[dig(item, key) for item in each] for each in lists]
         is_named = all(isinstance(name, str | int) for each in names for name in each)
         if is_named and all(len(set(map(str, each))) == len(each) for each in names):

@@ -20,6 +20,7 @@ from adapters._kubernetes._previews import preview_of
 from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import OutcomeUnknown
+from adapters._kubernetes.dropped_fields import report_dropped
 from execution.api._connector import Preview
 from execution.api.model import Rejected, Result, Unavailable
 
@@ -84,7 +85,7 @@ class Operation:
             draft = await self._approved_draft(call)
             address = draft.address
             if draft.changes_nothing:
-                return result_of(call, address, draft.before)
+                return report_dropped(result_of(call, address, draft.before), draft)
             if draft.waits and await _wait_until_gone(call, address, DELETION_WAIT_S):
                 raise Rejected("terminating", f"The old {address} is still being deleted.")
             response = await draft.request.write(call.client, address, draft.before)

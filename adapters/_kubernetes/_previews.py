@@ -22,6 +22,9 @@ from adapters._kubernetes._dependents import Dependents
 from adapters._kubernetes._drafts import Draft, KubeCall
 from adapters._kubernetes._fields import MISSING, Object, dig, digest, fields_of
 from adapters._kubernetes._owners import ownership_notes
+from adapters._kubernetes.actions import later_actions, started_action
+from adapters._kubernetes.dropped_fields import describe_dropped
+from adapters._kubernetes.undo_rights import why_undo_is_refused
 from execution.api._connector import Fact, Preview
 from execution.core._changes import Change, ChangeAction, ChangeList
 
@@ -45,10 +48,21 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
     if draft.pin is not None:
         state["pin"] = draft.pin
     if draft.changes_nothing:
-        notes = (f"{draft.address} is already as requested, so nothing is written.", *effect_notes(draft))
-        return Preview(ChangeList(notes=notes), state=state, facts=_facts(draft), is_provisional=draft.is_provisional)
-    irreversible = why_irreversible(draft, dependents) or await _missing_permission(call, draft)
+        outcome = "stays as it is" if draft.dropped else "is already as requested"
+        notes = (f"{draft.address} {outcome}, so nothing is written.", *effect_notes(draft))
+        return Preview(
+            ChangeList(notes=notes),
+            state=state,
+            facts=_facts(draft),
+            warning=_warning(draft),
+            is_provisional=draft.is_provisional,
+        )
+    irreversible = why_irreversible(draft, dependents)
+    if not irreversible and call.original is None:
+        irreversible = started_action(draft) or await why_undo_is_refused(call, draft)
     shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
+    if not irreversible and call.original is None:
+        shown += later_actions(draft)
     if draft.after is None and not irreversible and call.original is None:
         shown.append(recreation_note(draft, dependents))
     if dependents.unlisted:
@@ -58,16 +72,14 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
         ChangeList(changes, is_complete=not dependents.unlisted, notes=tuple(shown)),
         state=state,
         facts=_facts(draft),
-        warning=unseen_effect(draft),
+        warning=_warning(draft),
         is_provisional=draft.is_provisional,
     )
 
 
-async def _missing_permission(call: KubeCall, draft: Draft) -> str:
-    verb = {ChangeAction.CREATE: "delete", ChangeAction.DELETE: "create"}.get(draft.action)
-    if verb is None or call.original is not None or await call.client.may(verb, draft.address):
-        return ""
-    return f"Remit's account may not {verb} it again."
+def _warning(draft: Draft) -> str:
+    dropped = describe_dropped(draft.dropped) if draft.dropped else ""
+    return f"{unseen_effect(draft)} {dropped}".strip()
 
 
 def _name(draft: Draft) -> str:

@@ -14,6 +14,7 @@ from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._prediction import predict
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes._secrets import check_write
+from adapters._kubernetes.dropped_fields import with_dropped_fields
 from execution.api.model import Rejected
 
 DELETION_WAIT_S: Final = 60.0
@@ -22,6 +23,10 @@ _NAME_SUFFIX_CHARS: Final = 8
 
 
 async def draft_apply(call: KubeCall) -> Draft:
+    return with_dropped_fields(await _draft_manifest(call), Request(Verb.APPLY, call.args.body()))
+
+
+async def _draft_manifest(call: KubeCall) -> Draft:
     address = await _manifest_address(call)
     manifest = call.args.body()
     is_named_later = not manifest["metadata"].get("name")
@@ -59,7 +64,8 @@ async def draft_patch(call: KubeCall) -> Draft:
     live, before, earlier = await starting_point(call, address)
     if before is None:
         raise not_found(address)
-    return await _draft_change(call, address, Request(verb, body), live, before, earlier)
+    request = Request(verb, body)
+    return with_dropped_fields(await _draft_change(call, address, request, live, before, earlier), request)
 
 
 async def draft_delete(call: KubeCall) -> Draft:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import re
 from typing import Final
+from urllib.parse import unquote
 
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes.client import Response
 from execution.api.model import Rejected, Unavailable
 
 _CODES: Final = {403: "forbidden", 404: "not_found", 409: "conflict", 410: "expired", 413: "too_large"}
+NO_ROUTE: Final = "The response was HTTP 404, but not from the Kubernetes API. A gateway may be unable to reach it."
 _TRANSIENT: Final = re.compile(r"failed calling webhook|etcdserver|rpc error|deadline exceeded|connection refused")
 _ECHOED_VALUE: Final = re.compile(r'Invalid value: ("(?:[^"\\]|\\.){200,}"|[\w.&]*\{.{200,}\})(?=: )', re.DOTALL)
 _WITHOUT_VALUES: Final = re.compile(
@@ -27,6 +29,8 @@ def refusal(response: Response, *, hide_values: bool = False) -> Rejected | Unav
     The server reports some faults in a patch with status 500, so that alone does not mean that waiting helps.
     """
     status = _status(response)
+    if response.status == 404 and not status:
+        return Unavailable(message=NO_ROUTE)
     message = str(status.get("message") or f"The cluster responded with HTTP {response.status}.")
     is_transient = response.status == 500 and (not status or _TRANSIENT.search(message))
     # The server may quote the whole object before the cause, which would then be cut off.
@@ -34,6 +38,13 @@ def refusal(response: Response, *, hide_values: bool = False) -> Rejected | Unav
     if is_transient or response.status in (408, 429) or response.status > 500:
         return Unavailable(retry_after_s=response.retry_after_s, message=message)
     return Rejected(_CODES.get(response.status, "invalid"), message)
+
+
+def confirms_absence(response: Response, path: str) -> bool:
+    """Whether the API server itself says that nothing is at the path. A gateway may instead miss the whole cluster."""
+    status = _status(response)
+    name = dig(status, "details", "name")
+    return response.status == 404 and bool(status) and (not name or name in map(unquote, path.split("/")))
 
 
 def server_warnings(response: Response) -> list[str]:

@@ -10,6 +10,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
 
+import httpx
 from pydantic import ValidationError
 
 from adapters._kubernetes.client import KubeClient
@@ -68,9 +69,17 @@ def _same_context(files: str, saved: Mapping[str, Any]) -> KubeContext | None:
     """Many kubeconfigs call their context "default", so the name alone does not identify the cluster."""
     with suppress(KubeconfigError):
         context = Kubeconfig(files).context(saved.get("context", ""))
-        if context.name == saved.get("context") and server_of(context) == saved.get("server"):
+        if context.name == saved.get("context") and _is_same_server(server_of(context), saved.get("server")):
             return context
     return None
+
+
+def _is_same_server(url: str, saved_url: object) -> bool:
+    """Capitals in the host's name, the default port and a final slash make no other server."""
+    try:
+        return httpx.URL(url.rstrip("/")) == httpx.URL(str(saved_url).rstrip("/"))
+    except httpx.InvalidURL:
+        return False
 
 
 def _namespaces(given: Sequence[str], saved: Mapping[str, Any], context: KubeContext | None) -> list[str]:
@@ -109,7 +118,7 @@ def _plugin(settings: Settings) -> Mapping[str, Any] | None:
 def _summary(name: str, settings: Settings, context: KubeContext | None, saved: Mapping[str, Any]) -> Iterator[str]:
     """Yield what the operator agrees to. Nothing has been run or sent yet."""
     yield f"Remit will connect to {target(settings)}."
-    if saved and saved.get("server") != settings.server:
+    if saved and not _is_same_server(settings.server, saved.get("server")):
         yield f"Warning: until now, {name} was the cluster at {saved.get('server')}."
     default, *others = settings.namespaces
     also = "all other namespaces" if ALL_NAMESPACES in others else ", ".join(others)

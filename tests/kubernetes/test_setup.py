@@ -95,6 +95,14 @@ def test_running_it_again_renews_the_credential_and_keeps_the_target(desk, clust
     assert {file: file.read_bytes() for file in files} == files
 
 
+def test_another_spelling_of_the_url_is_the_same_cluster(desk, cluster, namespace, limited_token):
+    server = cluster.server.replace("https://127.0.0.1", "HTTPS://LocalHost")
+    for token in (cluster.admin_token, limited_token):
+        save_kubeconfig(cluster, {"token": token}, namespace, server=server, tls_server_name="kubernetes.test")
+        done = wrap(desk)
+    assert ("until now" in done.stderr, done.document["access"]["user"].endswith(":remit")) == (False, True)
+
+
 def test_a_plugin_is_shown_and_runs_only_after_the_answer(desk, cluster, monkeypatch):
     plugin = Plugin(own_kubeconfig().parent)
     plugin.issues(token=cluster.admin_token)
