@@ -7,6 +7,7 @@ import pytest
 
 from tests.conftest import unavailable
 from tests.kubernetes.shop import Shop, direct
+from tests.testbeds.kubelet import running_kubelet
 from tests.testbeds.kubernetes import PROGRAMS, Cluster, control_plane
 
 
@@ -68,6 +69,13 @@ def admin_settings(cluster, namespace):
 @pytest.fixture
 def shop(cluster, namespace):
     return Shop(cluster, namespace)
+
+
+@pytest.fixture
+def kubelet(cluster, namespace):
+    """Makes the pods in `namespace` ready, unless their image says otherwise."""
+    with running_kubelet(cluster, namespace) as running:
+        yield running
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""A real Kubernetes control plane on loopback: etcd, the API server and some controllers. No pod ever runs.
+"""A real Kubernetes control plane on loopback: etcd, the API server and some controllers. `kubelet` plays the pods.
 
 `python -m tests.testbeds.kubernetes FOLDER` keeps one running until it is interrupted. Tests use that one instead of
 starting their own if TEST_KUBERNETES names the folder.
@@ -26,7 +26,10 @@ from tests.testbeds.child import Child
 
 CACHES = (Path("/var/cache/remit"), Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "remit"))
 PROGRAMS = next((cache / "kubernetes" for cache in CACHES if (cache / "kubernetes/installed").exists()), None)
-CONTROLLERS = "deployment,replicaset,job,garbagecollector,namespace,serviceaccount,pvc-protection"
+CONTROLLERS = (
+    "deployment,replicaset,job,garbagecollector,namespace,serviceaccount,pvc-protection,"
+    "statefulset,daemonset,resourcequota"
+)
 GO_RUNTIME = {"GOGC": "400", "GOMAXPROCS": "2"}
 WIDGETS = {
     "apiVersion": "apiextensions.k8s.io/v1",
