@@ -20,11 +20,19 @@ from _remit._moved.modules import MOVED
 
 __all__ = ["MOVED", "RENAMED"]
 
+
+def _name_and_location(entry: str) -> tuple[str, str]:
+    """Split an entry of `FORMER_IMPORTS` into the name that the import bound and the location of its value."""
+    location, _, alias = entry.partition(" as ")
+    path, _, name = location.partition(":")
+    return alias or name or path.rpartition(".")[2], location
+
+
 RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     **definitions.RENAMED,
     **{
-        path: {**definitions.RENAMED.get(path, {}), **{each.partition(":")[2]: each for each in locations}}
-        for path, locations in FORMER_IMPORTS.items()
+        path: {**definitions.RENAMED.get(path, {}), **dict(map(_name_and_location, entries))}
+        for path, entries in FORMER_IMPORTS.items()
     },
 }
 
@@ -77,7 +85,8 @@ class _MethodDefinedElsewhere:
 
 def _import_definition(location: str) -> Any:
     path, _, name = location.partition(":")
-    return getattr(import_module(path), name)
+    module = import_module(path)
+    return getattr(module, name) if name else module
 
 
 def _add_former_names(module: ModuleType, renamed: Mapping[str, str]) -> None:

@@ -1,6 +1,7 @@
-"""Public definitions that a released module imported and no longer does, by that module.
+"""Public names that a released module imported and no longer does, by that module.
 
-A program may have imported them from there, so each is still provided on first use.
+A program may have imported them from there, so each is still provided on first use. An entry is `MODULE:NAME`, or
+`MODULE:` for a module itself. It ends with ` as NAME` if the import bound another name.
 """
 
 from collections.abc import Mapping
@@ -9,6 +10,14 @@ from typing import Final
 FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "adapters.upstream.mcp_client": ("server.intents.declared.http_client:SystemCredentials",),
     "execution.admission.intake": (
+        "asyncio:",
+        "collections.abc:AsyncIterator",
+        "collections.abc:Mapping",
+        "contextlib:asynccontextmanager",
+        "execution.admission._reads:with_base_version",
+        "execution.admission._repeat_advice:ADVISED_CODES",
+        "execution.admission._repeat_advice:add_repeat_advice",
+        "execution.admission._stored_files:with_stored_files",
         "execution.admission.history:ObjectHistory",
         "execution.admission.history:load_object_history",
         "execution.admission.history:load_object_state",
@@ -18,6 +27,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.admission.new_saga:new_saga",
         "execution.admission.new_saga:sealed_saga",
         "execution.admission.precedence:next_version",
+        "execution.core._attachments:full_params",
+        "execution.core._attachments:is_erased",
         "execution.core.events:FactType",
         "execution.core.identity:BusinessKey",
         "execution.core.identity:differing_arguments",
@@ -25,21 +36,30 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core.identity:workflow_id",
         "execution.core.states:AttemptSettlement",
         "execution.core.unit_of_work:UnitOfWork",
+        "execution.policy.risk:",
+        "execution.store.artifacts:",
         "execution.store.errors:LocksHeld",
         "execution.store.locking:admission_locks",
         "execution.store.units:apply_unit",
+        "hashlib:",
+        "typing:Any",
+        "weakref:WeakValueDictionary",
     ),
+    "execution.engine.rulings": ("execution.core._readings:STATE_UNCLEAR",),
     "execution.store.readers": ("execution.store.engine:read_snapshot", "execution.store.engine:reader_engine"),
     "execution.store.registry": ("execution.core.states:EffectClass",),
+    "execution.store.rule_usage": ("sqlalchemy:update",),
     "execution.tracing": ("execution.core.command:Command",),
     "execution.views.articles": ("execution.sagas.publishing.take_over:check_take_over",),
-    "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE",),
-    "server.admin.approval_rules": ("execution.policy.approval_rules:ADD",),
+    "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store.acts:"),
+    "execution.views.review_case": ("execution.core._readings:STATE_UNCLEAR",),
+    "server.admin.approval_rules": ("execution.policy.approval_rules:ADD", "server.admin._rule_fields:check_fields"),
     "server.admin.approvals": ("execution.sagas.publishing._draft_revision:revised_subject",),
     "server.admin.proposals": (
         "execution.sagas.withdrawal.saga:WITHDRAW",
         "execution.sagas.withdrawal.saga:withdrawal_proposal",
     ),
+    "server.admin.tokens": ("execution.ports._reads:DEFAULT_SCOPE",),
     "server.agent_api.callers": (
         "capabilities.token:Capability",
         "capabilities.token:TokenVerifier",
@@ -56,13 +76,14 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.agent_api.results:Preview",
         "server.agent_api.results:ReadResult",
         "server.agent_api.results:output_schema",
+        "typing:NamedTuple",
     ),
     "server.agent_api.results": (
         "execution.proposal:CommandView",
         "execution.proposal:StepView",
         "execution.views._group_status:calls_by_state",
     ),
-    "server.agent_api.tools": ("server.agent_api.results:untrusted_fields",),
+    "server.agent_api.tools": ("remit._compat.proposals:is_undo_request", "server.agent_api.results:untrusted_fields"),
     "server.cli.approval_view": ("server.admin.approvals:ApprovalScreen",),
     "server.configuration.validation": (
         "execution.sagas.publishing.purge_urls:BATCHES_MAX",
@@ -73,17 +94,23 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.console.pages": (
         "execution.store.registry:PageCursor",
+        "execution.store.workers:",
         "execution.views.review_case:VerdictOption",
+        "server.admin._access:agents_access",
         "server.admin.approval_rules:list_rules",
+        "server.console._inbox:active_restrictions",
         "server.console.health:systems_health",
         "server.console.pending:load_pending_work",
         "server.jobs.outages:current_outages",
     ),
     "server.console.pending": (
+        "collections.abc:Mapping",
         "execution.proposal:CommandView",
+        "execution.store.pending: as questions",
         "execution.store.pending:APPROVAL",
         "execution.store.pending:ApprovalFilter",
         "execution.store.pending:PendingGroup",
+        "itertools:chain",
         "server.installation:Installation",
     ),
     "server.console.preview": (
@@ -91,11 +118,14 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing.content:inert_preview_html",
         "execution.sagas.publishing.images:image_type",
     ),
-    "server.doctor.intents": ("server.intents.loading:server_text",),
+    "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
+    "server.intents.declared.expressions": ("jmespath.functions:Functions",),
+    "server.intents.declared.history": ("hashlib:",),
     "server.intents.declared.http_client": (
         "adapters.transport.http:HttpSystem",
         "adapters.transport.responses:NoReply",
         "adapters.transport.responses:Reply",
+        "collections.abc:Callable",
         "execution.core.outcomes:WriteOutcome",
         "execution.core.quiescence:Bounds",
         "execution.core.request:Prepared",
@@ -104,15 +134,24 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.intents.declared.outcomes": (
         "adapters.transport.responses:Reply",
         "adapters.transport.responses:rate_limit_reset_s",
+        "adapters.upstream.excerpts:explanation_in",
+        "collections.abc:Sequence",
+        "dataclasses:dataclass",
+        "dataclasses:field",
+        "json:",
+        "typing:Any",
     ),
     "server.intents.declared.runtime": (
         "adapters.transport.responses:NoReply",
         "adapters.transport.responses:Reply",
+        "collections.abc:Mapping",
         "execution.core.outcomes:WriteOutcome",
         "execution.core.request:Prepared",
+        "typing:Protocol",
     ),
     "server.intents.declared.systems": (
         "adapters.transport.responses:NoReply",
+        "contextlib:suppress",
         "execution.core.outcomes:Lost",
         "execution.core.outcomes:Unprepared",
         "server.intents.declared.runtime:RequestSender",
@@ -140,15 +179,18 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.intents.registry": (
         "execution.sagas.provisioning.plan:ProvisionSettings",
         "execution.sagas.provisioning.plan:ServiceRules",
+        "execution.sagas.provisioning.saga: as provision_service",
         "execution.sagas.publishing._site_reads:site_reads",
         "execution.sagas.publishing.plan:SiteRules",
+        "execution.sagas.publishing.saga: as publish_article",
+        "execution.sagas.withdrawal.saga: as withdraw_article",
     ),
     "server.observability.logs": (
         "server.configuration.loader:ConfigError",
         "server.configuration.loader:ConfigSecret",
         "server.configuration.settings:LogLevel",
     ),
-    "server.processes": ("adapters.transport.network:Proxy", "server.app:open_installation"),
+    "server.processes": ("adapters.transport.network:Proxy", "pathlib:Path", "server.app:open_installation"),
     "server.transport.mcp_server": (
         "server.agent_api.results:CommandStatus",
         "server.agent_api.tools:GatewayTools",

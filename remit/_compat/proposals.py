@@ -166,3 +166,8 @@ async def recent_commands(self: Gateway, caller: Caller) -> tuple[CommandView, .
     everything = QueryScope() in query_scopes(claims.details)
     views = await self.statuses.recent(claims.tenant, None if everything else claims.sub)
     return tuple(view for view in views if may_see_command(capability, view))
+
+
+def is_undo_request(proposal: Proposal) -> bool:
+    """Return whether the proposal stands for a call of `propose_undo`, in the form that release 0.3.0 gave it."""
+    return proposal.intent == "remit:undo"

@@ -18,6 +18,15 @@ import pydantic
 import typer.main
 
 
+def module_statements(node):
+    """Yield the statements that run at import, including those in `if` and `try` blocks."""
+    for child in ast.iter_child_nodes(node):
+        if isinstance(child, ast.If | ast.Try | ast.ExceptHandler | ast.With):
+            yield from module_statements(child)
+        else:
+            yield child
+
+
 def defined_names(statements):
     for node in statements:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
@@ -30,9 +39,12 @@ def defined_names(statements):
 
 
 def imports(statements):
+    """Yield each name that an import binds, with the import."""
     for node in statements:
         if isinstance(node, ast.ImportFrom):
-            yield from ((node.module, alias.name) for alias in node.names if alias.asname is None)
+            yield from ((alias.asname or alias.name, f"from {node.module} import {alias.name}") for alias in node.names)
+        elif isinstance(node, ast.Import):
+            yield from ((alias.asname or alias.name.partition(".")[0], f"import {alias.name}") for alias in node.names)
 
 
 def parameters(value):
@@ -73,7 +85,7 @@ def outline_of(release):
 
 @functools.cache
 def names_in(source):
-    statements = ast.parse(source).body
+    statements = [*module_statements(ast.parse(source))]
     return [*defined_names(statements)], [*imports(statements)]
 
 
@@ -85,13 +97,13 @@ def public_values(outline):
                 yield f"{path}:{name}", getattr(module, name)
 
 
-def imported_names(outline, values):
-    """Yield the public definitions that a module imports from another, because a program can import them from both."""
+def imported_names(outline):
+    """Yield the public names that a module imports, also from libraries. A program can import them from there."""
     for path, imported in outline["imported"].items():
         module = importlib.import_module(path)
-        for origin, name in imported:
-            if f"{origin}:{name}" in values and hasattr(module, name):
-                yield f"{path} {origin}:{name}"
+        for name, statement in imported:
+            if not name.startswith("_") and hasattr(module, name):
+                yield f"{path}:{name} ({statement})"
 
 
 def flags(command, path):
@@ -120,7 +132,7 @@ def surface(outline):
     command = typer.main.get_command(importlib.import_module("server.cli.main").app)
     return {
         "names": names,
-        "imports": [*imported_names(outline, values)],
+        "imports": [*imported_names(outline)],
         "codes": codes,
         "fields": fields,
         "routes": routes,

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from _remit._moved import MOVED, RENAMED
+from _remit._moved import MOVED, RENAMED, definitions
 from execution.bus import fair_queue
 from execution.core import kinds
+from execution.store import pending
 from tests.repo.tree import ROOT
 
 
@@ -24,7 +25,8 @@ def test_every_former_name_gives_the_current_definition():
             class_name, _, old_name = old.rpartition(".")
             other_path, _, new_name = location.rpartition(":")
             owner = getattr(module, class_name) if class_name else module
-            assert getattr(owner, old_name) == getattr(import_module(other_path) if other_path else owner, new_name)
+            origin = import_module(other_path) if other_path else owner
+            assert getattr(owner, old_name) == (getattr(origin, new_name) if new_name else origin)
 
 
 def bound_names(body, prefix=""):
@@ -41,9 +43,10 @@ def bound_names(body, prefix=""):
 
 
 def test_no_module_reuses_a_former_name():
-    """The alias would replace the module's own definition."""
-    trees = {path: ast.parse(Path(import_module(path).__file__).read_text()) for path in RENAMED}
-    assert [f"{path}:{name}" for path in trees for name in bound_names(trees[path].body) if name in RENAMED[path]] == []
+    """The alias would replace the module's own definition. Importing a former import again does no harm."""
+    renamed = definitions.RENAMED
+    trees = {path: ast.parse(Path(import_module(path).__file__).read_text()) for path in renamed}
+    assert [f"{path}:{name}" for path in trees for name in bound_names(trees[path].body) if name in renamed[path]] == []
 
 
 @pytest.mark.parametrize(
@@ -52,6 +55,8 @@ def test_no_module_reuses_a_former_name():
         ("execution.rotation", "Rotation", fair_queue.FairQueue),
         ("execution.bus.fair_queue", "Rotation", fair_queue.FairQueue),
         ("execution.admission.history", "LIVE", kinds.ARTICLE_LIVE),
+        ("server.processes", "Path", Path),
+        ("server.console.pending", "questions", pending),
     ],
 )
 def test_star_imports_and_old_pickles_find_former_names(path, name, expected):

@@ -46,7 +46,7 @@ def test_released_public_interface_is_still_present(surfaces, kind):
 
 
 def test_names_that_released_modules_imported_are_still_there(surfaces, release):
-    """For each line `MODULE ORIGIN:NAME` of a failure, add `ORIGIN:NAME` under `MODULE` in `_moved/imports.py`."""
+    """For each line `MODULE:NAME (IMPORT)` of a failure, list the import under `MODULE` in `_moved/imports.py`."""
     released, current = (set(surface["imports"]) for surface in surfaces)
     assert released
     is_promised = (release / "_remit").exists()  # from 0.2.0 on
