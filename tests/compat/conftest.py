@@ -17,6 +17,7 @@ RELEASES = {
     "f4ef66b": (*PACKAGES, "remit"),
     "edee107": (*PACKAGES, "remit", "_remit"),
     "13fc39c": (*PACKAGES, "remit", "_remit"),
+    "fa0f3e57": (*PACKAGES, "remit", "_remit"),
 }
 
 
