@@ -1,4 +1,8 @@
-"""The marker: one row that commits with each write, and holds its counts and the encrypted rows for its undo."""
+"""The marker: one row that commits with each write, and holds its counts and the encrypted rows for its undo.
+
+A restored journal gives the keys of lost commands to new ones, so a marker also names its command and says whether the
+write was undone. Markers of release 0.4.0 have neither. Their write was undone if its undo has a marker.
+"""
 
 # ruff: noqa: S608 (the table's name is quoted, and values are parameters)
 
@@ -8,7 +12,7 @@ import json
 import zlib
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from cryptography.fernet import Fernet, InvalidToken
@@ -17,10 +21,12 @@ from adapters._database._preview import timeout_s
 from adapters._database.connection import Database
 from adapters._database.connection_session import Session
 from execution.api._connector import Call
-from execution.api.model import Rejected, Result, Unavailable
+from execution.api.model import Conflict, Rejected, Result, Unavailable
 
 KEPT_DAYS: Final = 31
 """Just above the time for which Remit keeps the key."""
+ALREADY_UNDONE: Final = "already_undone"
+UNDONE_MESSAGE: Final = "The database shows that this command ran and was undone afterwards. It is not run again."
 _CLEARED_PER_WRITE: Final = 20
 
 
@@ -30,40 +36,89 @@ def new_secret(_: Call[Any, Any]) -> str:
 
 
 @dataclass(frozen=True)
+class Record:
+    """The unencrypted part of a marker. `command` is empty in a marker of release 0.4.0."""
+
+    counts: Mapping[str, Any]
+    command: str = ""
+    is_undone: bool = False
+    written_at: str = ""
+
+    @property
+    def summary(self) -> str:
+        """The text that the table stores."""
+        return json.dumps({**self.counts, "command": self.command, "undone": self.is_undone})
+
+    @property
+    def state_suffix(self) -> str:
+        """What a preview adds to its state when it has told the approver about this marker."""
+        return f" after {self.command or 'an unnamed command'}"
+
+    def belongs_to(self, call: Call[Any, Any]) -> bool:
+        """Whether an attempt of this command wrote the marker."""
+        if self.command:
+            return self.command == call.command_id
+        return call.is_resend and not str(call.approved).endswith(self.state_suffix)
+
+
+@dataclass(frozen=True)
 class Marker:
-    """One write's marker, inside a transaction of the writer."""
+    """One write's marker, inside a transaction. `undo_key` is the key of the marker of its undo."""
 
     session: Session
     key: str
-    secret: str | None
+    secret: str | None = None
+    undo_key: str = ""
 
-    async def _run(self, sql: str, *parameters: object) -> list[Any]:
+    async def run(self, sql: str, *parameters: object) -> list[Any]:
+        """Run a statement in which MARKER stands for the table, and `$1` for the first parameter."""
         text = sql.replace("$", "?") if self.session.settings.is_sqlite else sql
         return (await self.session.run(text.replace("MARKER", self.session.settings.marker, 2), parameters)).rows
 
-    async def claim(self) -> Result | None:
-        """Insert the marker, or return the result of the attempt that did. An attempt in progress is awaited."""
-        if await self._run("INSERT INTO MARKER (key) VALUES ($1) ON CONFLICT DO NOTHING RETURNING key", self.key):
+    async def claim(self) -> Record | None:
+        """Insert the marker, or lock and return the existing one. An attempt in progress is awaited."""
+        if await self.run("INSERT INTO MARKER (key) VALUES ($1) ON CONFLICT DO NOTHING RETURNING key", self.key):
             return None
-        summary, document = await self.load()
-        return self._result(summary, document or {})
+        return await self.record(locks=True)
 
-    async def load(self) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
-        """Return the counts and the saved document. The document is None once it has expired or lost its key."""
+    async def record(self, *, locks: bool = False) -> Record | None:
+        """Return the marker's unencrypted part, or None if there is no marker."""
+        lock = " FOR UPDATE" if locks and not self.session.settings.is_sqlite else ""
+        rows = await self.run(f"SELECT summary, written_at FROM MARKER WHERE key = $1{lock}", self.key)
+        if not rows:
+            return None
+        counts = json.loads(rows[0][0])
+        command = counts.pop("command", "")
+        is_undone = counts.pop("undone", False)
+        if not command and not is_undone:
+            is_undone = bool(await self.run("SELECT 1 FROM MARKER WHERE key = $1 AND summary <> ''", self.undo_key))
+        return Record(counts, command, is_undone, written_at=rows[0][1])
+
+    async def document(self) -> dict[str, Any] | None:
+        """Return the saved document, or None once it has expired or lost its key."""
         payload = "CAST(payload AS text)" if self.session.settings.is_sqlite else "encode(payload, 'escape')"
-        for summary, token in await self._run(f"SELECT summary, {payload} FROM MARKER WHERE key = $1", self.key):
-            try:
-                packed = Fernet(self.secret).decrypt(token) if token and self.secret else None
-            except InvalidToken:
-                packed = None
-            return json.loads(summary), None if packed is None else json.loads(zlib.decompress(packed))
-        return None, None
+        rows = await self.run(f"SELECT {payload} FROM MARKER WHERE key = $1", self.key)
+        if not (rows and rows[0][0] and self.secret):
+            return None
+        try:
+            return dict(json.loads(zlib.decompress(Fernet(self.secret).decrypt(rows[0][0]))))
+        except InvalidToken:
+            return None
 
-    async def commit(self, summary: Mapping[str, Any], document: Mapping[str, Any]) -> Result:
+    async def mark_undone(self, record: Record) -> None:
+        """Record that the write no longer stands."""
+        await self.run(
+            "UPDATE MARKER SET summary = $2 WHERE key = $1", self.key, replace(record, is_undone=True).summary
+        )
+
+    async def commit(self, record: Record, document: Mapping[str, Any]) -> Result:
         """Fill in the marker, clear some expired ones, and commit the transaction."""
         payload = Fernet(self.secret).encrypt(zlib.compress(json.dumps(document).encode(), 1)) if self.secret else None
-        await self._run(
-            "UPDATE MARKER SET summary = $2, payload = $3 WHERE key = $1", self.key, json.dumps(summary), payload
+        await self.run(
+            "UPDATE MARKER SET summary = $2, payload = $3, written_at = CURRENT_TIMESTAMP WHERE key = $1",
+            self.key,
+            record.summary,
+            payload,
         )
         is_sqlite = self.session.settings.is_sqlite
         expired = f"datetime('now', '-{KEPT_DAYS} days')" if is_sqlite else f"now() - interval '{KEPT_DAYS} days'"
@@ -71,23 +126,28 @@ class Marker:
             f"SELECT key FROM MARKER WHERE payload IS NOT NULL AND written_at < {expired} "
             f"ORDER BY written_at LIMIT {_CLEARED_PER_WRITE}{'' if is_sqlite else ' FOR UPDATE SKIP LOCKED'}"
         )
-        await self._run(f"UPDATE MARKER SET payload = NULL WHERE key {'IN' if is_sqlite else '= ANY'} ({oldest})")
+        await self.run(f"UPDATE MARKER SET payload = NULL WHERE key {'IN' if is_sqlite else '= ANY'} ({oldest})")
         await self.session.commit()
-        return self._result(summary, document)
+        return self._result(record, document)
 
-    def _result(self, summary: Mapping[str, Any] | None, document: Mapping[str, Any]) -> Result:
-        return Result(self.key, data=summary or {}, output=document.get("output"))
+    async def result(self, record: Record) -> Result:
+        """Return the result of the attempt that wrote the marker."""
+        return self._result(record, await self.document() or {})
+
+    def _result(self, record: Record, document: Mapping[str, Any]) -> Result:
+        data = {**record.counts, **document.get("data", {})}
+        return Result(self.key, data=data, output=document.get("output"), notice=document.get("notice", ""))
 
 
 @asynccontextmanager
-async def claimed(call: Call[Any, Database]) -> AsyncIterator[tuple[Marker, Result | None]]:
-    """Open the write's transaction and claim its marker. Yields the result too if the write has already committed."""
+async def claimed(call: Call[Any, Database]) -> AsyncIterator[tuple[Marker, Record | None]]:
+    """Open the write's transaction and claim its marker. Yields the existing record too, which may be another's."""
     is_settled = False
     try:
         async with call.client.writing(timeout_s(call.client)) as session:
-            marker = Marker(session, call.key, call.saved)
+            marker = Marker(session, call.key, call.saved, call.undo_key)
             earlier = await marker.claim()
-            is_settled = True
+            is_settled = earlier is None or not earlier.belongs_to(call)
             yield marker, earlier
     except Rejected as error:
         if is_settled or not call.is_resend:
@@ -98,5 +158,9 @@ async def claimed(call: Call[Any, Database]) -> AsyncIterator[tuple[Marker, Resu
 
 async def lookup(call: Call[Any, Database]) -> Result | None:
     """Return the result if the write has committed. Claiming the marker waits for a commit that is under way."""
-    async with claimed(call) as (_, earlier):
-        return earlier
+    async with claimed(call) as (marker, earlier):
+        if earlier is None or not earlier.belongs_to(call):
+            return None
+        if earlier.is_undone:
+            raise Conflict(ALREADY_UNDONE, UNDONE_MESSAGE)
+        return await marker.result(earlier)

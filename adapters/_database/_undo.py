@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Final
 
 from adapters._database import _page
 from adapters._database._cascades import Cascade, follow
 from adapters._database._catalog import Table
 from adapters._database._constraints import require_valid_rows
 from adapters._database._counters import RowCounter
-from adapters._database._marker_store import Marker, claimed
+from adapters._database._marker_store import Marker, Record, claimed
 from adapters._database._preview import timeout_s
 from adapters._database._restoring import restore
 from adapters._database._row_source import RowSource, TooManyRows, open_catalog
@@ -19,9 +19,12 @@ from adapters._database._rows import Budget, Overlay, Row, RowChange, Unknown, b
 from adapters._database._saved_rows import CHANGED_SINCE, Saved, dependent_digest, load
 from adapters._database._write_errors import without_hidden_values
 from adapters._database.connection import Database
+from adapters._database.connection_session import Session
 from execution.api._connector import Call, Preview
 from execution.api.model import Rejected, Result
 from execution.core._changes import ChangeList
+
+_ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
 
 
 @dataclass
@@ -42,16 +45,18 @@ async def preview(call: Call[Any, Database]) -> Preview:
     catalog = await open_catalog(call.client)
     overlay = call.planned.get("undone", Overlay()).copy()
     async with call.client.writing(timeout_s(call.client)) as session:
+        original = _original_marker(session, call)
+        if (await _require_record(original)).is_undone:
+            return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=_page.facts((), (), 0))
         source = RowSource(session, catalog, overlay, sees_hidden=True)
-        reversal = await _reverse(source, await _load(source, call))
+        reversal = await _reverse(source, await _load(source, original))
     call.planned["undone"] = overlay
     changes = reversal.changes
     triggers = triggers_of(changes)
     entries = _page.entries(source.dialect, changes, {}, _page.ENTRIES_MAX)
-    assert call.original is not None
     return Preview(
         ChangeList(tuple(entries), not triggers, tuple(_page.trigger_notes(triggers, is_undo=True))),
-        state=call.original.key,  # the marker fixes the rows and their values
+        state=original.key,  # the marker fixes the rows and their values
         facts=_page.facts(
             {(change.table.label, change.action) for change in changes},
             {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},
@@ -65,10 +70,14 @@ async def apply(call: Call[Any, Database]) -> Result:
     """Restore the rows in one transaction, once."""
     catalog = await open_catalog(call.client)
     async with claimed(call) as (marker, earlier):
-        if earlier is not None:
-            return earlier
+        if result := await _earlier_result(call, marker, earlier):
+            return result
+        original = _original_marker(marker.session, call)
+        record = await _require_record(original, locks=True)
+        if record.is_undone:
+            return Result(call.key, data={"rows": 0}, notice=_ALREADY_UNDONE)
         source = RowSource(marker.session, catalog, sees_hidden=True, locks=True)
-        reversal = await _reverse(source, await _load(source, call))
+        reversal = await _reverse(source, await _load(source, original))
         source = replace(source, overlay=Overlay())
         counter = await RowCounter.start(source)
         with without_hidden_values({change.table for change in reversal.changes}):
@@ -76,14 +85,38 @@ async def apply(call: Call[Any, Database]) -> Result:
         unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
         if tables := await counter.unexplained(reversal.cascades, only={each.root for some in unseen for each in some}):
             raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {tables[0]} that Remit cannot see.")
-        return await marker.commit({"rows": len(reversal.changes)}, {})
+        await original.mark_undone(record)
+        return await marker.commit(Record({"rows": len(reversal.changes)}, call.command_id), {})
 
 
-async def _load(source: RowSource, call: Call[Any, Database]) -> Saved:
+async def lookup(call: Call[Any, Database]) -> Result | None:
+    """Return the result if this undo has committed. Claiming the marker waits for a commit that is under way."""
+    async with claimed(call) as (marker, earlier):
+        return await _earlier_result(call, marker, earlier)
+
+
+async def _earlier_result(call: Call[Any, Database], marker: Marker, earlier: Record | None) -> Result | None:
+    """Return the result of an earlier attempt. The marker may instead be that of a lost command's undo."""
+    if earlier is None or not earlier.belongs_to(call):
+        return None
+    original = await _original_marker(marker.session, call).record()
+    return await marker.result(earlier) if original is None or original.is_undone else None
+
+
+def _original_marker(session: Session, call: Call[Any, Database]) -> Marker:
     assert call.original is not None
-    summary, document = await Marker(source.session, call.original.key, call.original.saved).load()
-    if summary is None:
+    return Marker(session, call.original.key, call.original.saved, call.undo_key)
+
+
+async def _require_record(original: Marker, *, locks: bool = False) -> Record:
+    record = await original.record(locks=locks)
+    if record is None:
         raise Rejected("marker_missing", "The database has no marker of this write. It may have been restored since.")
+    return record
+
+
+async def _load(source: RowSource, original: Marker) -> Saved:
+    document = await original.document()
     if document is None or "steps" not in document:
         raise Rejected("rows_not_kept", "The database no longer has a readable copy of the earlier rows.")
     return await load(source, document)

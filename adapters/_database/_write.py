@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from adapters._database import _commit, _marker_store, _page, _saved_rows, _undo
+from adapters._database import _commit, _marker_store, _page, _saved_rows, _undo, repeats
+from adapters._database._marker_store import Marker, Record
 from adapters._database._prediction import Mode
 from adapters._database._preview import TRANSACTION_S_MAX, Forecast, describe, forecast
 from adapters._database._rows import Overlay, RowChange
-from adapters._database._statement import Action, parse
+from adapters._database._statement import Action
 from adapters._database.connection import Database
 from execution.api._connector import Call, Preview, Undo, Write
 from execution.api.model import Rejected, Result
@@ -57,7 +59,21 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     overlay = earlier.copy()
     found = await forecast(call.client, call.args.statements, overlay)
     call.planned["written"] = overlay
-    return describe(found, is_provisional=not earlier.is_exact)
+    shown = describe(found, is_provisional=not earlier.is_exact)
+    async with call.client.reading_markers() as session:
+        lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
+    if lost is None or lost.command == call.command_id:
+        return shown
+    warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
+    return replace(shown, state=shown.state + lost.state_suffix, warning=warning)
+
+
+def _lost_command_warning(lost: Record) -> str:
+    outcome = "and were undone afterwards" if lost.is_undone else "and were not undone"
+    return (
+        f"The same statements already ran on {lost.written_at[:10]} {outcome}. The journal lacks that command, as "
+        "after a restore from a backup. Approving this one runs them again."
+    )
 
 
 async def _apply(call: Call[SqlWrite, Database]) -> Result:
@@ -68,16 +84,28 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
     except Rejected as error:
         found = error
     async with _marker_store.claimed(call) as (marker, earlier):
-        if earlier is not None:  # an earlier attempt has changed the rows, so the forecast means nothing
-            return earlier
-        if isinstance(found, Rejected):
-            raise found if found.code == "timeout" else Rejected(_commit.CHANGED, found.message)
-        if found.state != call.approved:
-            raise Rejected(_commit.CHANGED, "The rows were changed after the approval. Nothing was written.")
-        source = _commit.writer_source(marker.session, found)
-        steps = await _commit.run(source, found)
-        document = await _saved_rows.save(source, steps) if found.is_reversible else {}
-        return await marker.commit(_summary(found), document | {"output": _output(found, steps)})
+        if earlier is None or not earlier.belongs_to(call):
+            return await _write(call, marker, _require_approved(call, found, earlier))
+        if not earlier.is_undone:  # an earlier attempt has changed the rows, so the forecast means nothing
+            return await marker.result(earlier)
+    raise Rejected(_marker_store.ALREADY_UNDONE, _marker_store.UNDONE_MESSAGE)
+
+
+def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected, lost: Record | None) -> Forecast:
+    """Return the forecast if it is the approved one. The marker of a lost command must have been shown too."""
+    if isinstance(found, Rejected):
+        raise found if found.code == "timeout" else Rejected(_commit.CHANGED, found.message)
+    if found.state + (lost.state_suffix if lost else "") != call.approved:
+        raise Rejected(_commit.CHANGED, "The rows were changed after the approval. Nothing was written.")
+    return found
+
+
+async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast) -> Result:
+    source = _commit.writer_source(marker.session, found)
+    steps = await _commit.run(source, found)
+    document = await _saved_rows.save(source, steps) if found.is_reversible else {}
+    document |= {"output": _output(found, steps), "sets": repeats.digest(found)}
+    return await marker.commit(Record(_summary(found), call.command_id), document)
 
 
 def _summary(found: Forecast) -> dict[str, int]:
@@ -109,18 +137,6 @@ def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, 
     return _summary(found) | {"first_rows": rows}
 
 
-def _sets_constants(args: SqlWrite) -> bool:
-    """Such a call sets a state, so repeating it after the rows have changed again is a new request."""
-    try:
-        statements = [parse(each.sql, is_sqlite=False) for each in args.statements]
-    except Rejected:
-        return False
-    return all(
-        each.action == "update" and all(assignment.value.is_constant for assignment in each.assignments)
-        for each in statements
-    )
-
-
 SQL_WRITE: Final = Write(
     "sql",
     summary=(
@@ -134,11 +150,12 @@ SQL_WRITE: Final = Write(
     save=_marker_store.new_secret,
     apply=_apply,
     lookup=_marker_store.lookup,
-    undo=Undo(preview=_undo.preview, apply=_undo.apply, lookup=_marker_store.lookup, timeout_s=_TIMEOUT_S, max_run_s=0),
+    undo=Undo(preview=_undo.preview, apply=_undo.apply, lookup=_undo.lookup, timeout_s=_TIMEOUT_S, max_run_s=0),
     timeout_s=_TIMEOUT_S,
     max_run_s=0,
     labels=("title",),
-    is_idempotent=_sets_constants,
+    is_idempotent=lambda args: repeats.sets_constants(args.statements),
+    still_shows=repeats.still_shows,
     facts=SqlFacts,
     similar=("tables", "statements", "columns", "rows"),
 )

@@ -37,6 +37,13 @@ class Database:
         """
         return self._transaction(timeout_s or self.settings.write_timeout_s, is_writer=True)
 
+    @asynccontextmanager
+    async def reading_markers(self) -> AsyncIterator[Session]:
+        """Open a transaction that can read the marker table. On SQLite it does not take the write lock."""
+        async with (self.reading if self.settings.is_sqlite else self.writing)() as session:
+            session.reads_markers = True
+            yield session
+
     async def aclose(self) -> None:
         """Close the idle connections."""
         await self._reader.dispose()

@@ -37,6 +37,7 @@ class Session(ABC):
     Attributes:
         connection: SQLAlchemy's connection, whose results have Python types. Do not commit through it.
         driver: The psycopg or aiosqlite connection.
+        reads_markers: Lets SQLite's reader read the marker table. No statement of an agent may run then.
     """
 
     def __init__(self, settings: Settings, connection: AsyncConnection, driver: Any) -> None:
@@ -44,6 +45,7 @@ class Session(ABC):
         self.connection = connection
         self.driver = driver
         self.is_commit_sent = False
+        self.reads_markers = False
 
     async def run(self, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
         """Run one statement; the database refuses several. Placeholders are `$1` on PostgreSQL and `?1` on SQLite."""

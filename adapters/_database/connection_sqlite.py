@@ -140,7 +140,9 @@ class SqliteSession(Session):
 
     def _authorize_reader(self, action: int, first: str | None, second: str | None, *_: str | None) -> int:
         name = (first or "").lower()
-        if action == sqlite3.SQLITE_READ:
+        if action == sqlite3.SQLITE_READ and self.reads_markers:
+            is_allowed = name == MARKER_TABLE
+        elif action == sqlite3.SQLITE_READ:
             is_allowed = not (name in _TABLES_WITH_RAW_VALUES or self.settings.hides(SQLITE_SCHEMA, name, second or ""))
         elif action == sqlite3.SQLITE_PRAGMA:
             is_allowed = name in _READER_PRAGMAS

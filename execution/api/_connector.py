@@ -37,7 +37,7 @@ class Done:
 
 @dataclass(frozen=True, kw_only=True)
 class Call(Context[ArgsT, ClientT]):
-    """The argument of a connector's functions. It is a `Context` with four more attributes.
+    """The argument of a connector's functions. It is a `Context` with more attributes.
 
     In an undo, `args` are those of the original write, and `key` is the undo's own. A read has no `key`.
 
@@ -47,12 +47,19 @@ class Call(Context[ArgsT, ClientT]):
         original: In an undo, the write that it reverses.
         planned: Lets the previews of a plan, or of a plan's undo, account for the calls before them. They share this
             mapping, and each records in it what its call will leave. It is empty for a single call.
+        write_key: The `key` of the write, also in its preview. After a restore of the journal, a new command can get
+            the key of a lost one, so a system that records keys should record `command_id` with them.
+        undo_key: The `key` of the write's undo.
+        is_undoable: False if the approver was told that the write cannot be undone.
     """
 
     approved: Any = None
     saved: Any = None
     original: Done | None = None
     planned: MutableMapping[str, Any] = field(default_factory=dict, repr=False)
+    write_key: str = ""
+    undo_key: str = ""
+    is_undoable: bool = True
 
 
 @dataclass(frozen=True)
@@ -127,6 +134,9 @@ class Write(ConditionalWrite):
         labels: Arguments that only describe the call, such as a title. Calls that differ only in them are one command.
         is_idempotent: The call sets a state, instead of adding to it. An identical call is then a new proposal once
             its preview shows a change again. It may be a function of the arguments.
+        still_shows: Decides that in place of the preview. It takes the finished write's `Call`, with its `saved` value.
+            It returns True if the system still shows the write, and False if the call would now set the same values
+            on the same objects again. After None, an identical call is a duplicate unless it has `repeat_of`.
         similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits. All
             other facts may differ. Rules are never erased, so these facts must not hold personal data.
         facts: A pydantic model that describes the facts of its previews, so that mistakes in a rule are refused.
@@ -143,6 +153,7 @@ class Write(ConditionalWrite):
     is_idempotent: bool | Callable[[Any], bool] = False
     similar: tuple[str, ...] = ()
     facts: type[BaseModel] | None = None
+    still_shows: _Function | None = None
 
 
 @dataclass(frozen=True)

@@ -40,7 +40,7 @@ from execution.core._projection import Projection, active_projection
 from execution.core._read_back import DIFFERS, READ_BACK, UNCHANGED
 from execution.core._readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
-from execution.core._same_finding import same_finding
+from execution.core._same_finding import is_final, same_finding
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
@@ -59,6 +59,7 @@ from execution.core.request import Prepared
 from execution.ports import Ports
 
 STEP: Final = "call"
+UNDO_STEP: Final = f"undo_{STEP}"
 CHANGED: Final = "current_value_changed"
 NOT_SAVED: Final = "not_saved"
 INVALID: Final = "preview_invalid"
@@ -155,14 +156,28 @@ class ConnectorBinding(BoundIntent):
             args = self.write.arguments.model_validate_json(canonical(ctx.args.arguments))
         except ValueError:
             raise Unprepared(FailureClass.PERMANENT, "arguments_model_changed") from None
-        return await self._with_own_values(Call(**(vars(ctx) | {"args": args})), ports, context)
+        own = {"args": args, "write_key": ctx.key_of(STEP), "undo_key": ctx.key_of(UNDO_STEP)}
+        return await self._with_own_values(Call(**(vars(ctx) | own)), ports, context)
 
     async def _with_own_values(self, call: Call[Any, Any], ports: Ports, context: StepContext) -> Call[Any, Any]:
         guard = self.intent.checks[0].name
         if call.step == guard:
             return replace(call, approved=None, saved=None, planned=self._planned(context.site))
         saved = saved_value((await saved_values(ports, context.root_id)).before) if context.unproven else None
-        return replace(call, approved=approved_state(self.results(context).get(guard)), saved=saved)
+        check = self.results(context).get(guard)
+        is_undoable = check is None or not is_final(check.data)
+        return replace(call, approved=approved_state(check), saved=saved, is_undoable=is_undoable)
+
+    async def still_shows(self, ports: Ports, context: StepContext) -> bool | None:
+        """Ask the connector whether the system still shows a finished write. Returns None if it cannot tell."""
+        assert self.write.still_shows is not None
+        try:
+            call = await self.context(STEP, ports, context)
+            saved = saved_value((await saved_values(ports, context.root_id)).before)
+            answer = await self._call_user_code("check", self.write.still_shows, replace(call, saved=saved))
+        except (Unprepared, UserCodeError):
+            return None
+        return answer if isinstance(answer, bool) else None
 
     def _planned(self, place: str) -> MutableMapping[str, Any]:
         projection = active_projection()
@@ -289,7 +304,7 @@ class ConnectorBinding(BoundIntent):
             if error.failure is FailureClass.TRANSIENT:
                 return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=True)
             return _ask_operator(STATE_CHANGED)
-        return found if isinstance(found, Absent) else _ask_operator(STATE_NOT_RECORDED)
+        return found if isinstance(found, Absent) else _ask_operator(STATE_NOT_RECORDED, found.message)
 
 
 def _ask_operator(code: str, message: str = "") -> CannotTell:

@@ -13,6 +13,7 @@ from execution.api._connector import Call, ConditionalWrite, Done
 from execution.api._connector_calls import (
     CHANGED,
     STEP,
+    UNDO_STEP,
     ConnectorBinding,
     approved_state,
     changes_nothing,
@@ -35,7 +36,6 @@ from execution.store._saved_values import load_saved_values
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
 
-_UNDO_STEP: Final = f"undo_{STEP}"
 _CHANGED_SINCE: Final = "Something was changed after this command, and undoing it would overwrite that change."
 
 
@@ -49,7 +49,7 @@ def with_connector_undo(entry: CatalogEntry, original: ConnectorBinding) -> Cata
         summary=f"Undo a command of {original.intent.name}.",
         arguments=UndoArguments,
         key="command_id",
-        steps=[conditional_step(_UNDO_STEP, undo, "restore the earlier state")],
+        steps=[conditional_step(UNDO_STEP, undo, "restore the earlier state")],
         checks=[Check(CHANGED_SINCE, undo.preview, message=_CHANGED_SINCE)],
         version=canonical(["undo", planning.definition_version(original.intent)]),
     )
@@ -85,7 +85,7 @@ class _UndoBinding(ConnectorBinding):
         own = replace(
             call,
             step=name,
-            key=call.key_of(_UNDO_STEP),
+            key=call.key_of(UNDO_STEP),
             results=self.results(context),
             command_id=context.root_id,
             attempt=context.attempt_number,
@@ -136,4 +136,4 @@ class _UndoSupport:
                 f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless it is erased "
                 "or the journal is restored from a backup made before the write."
             )
-        return FrozenUndo(steps=[_UNDO_STEP])
+        return FrozenUndo(steps=[UNDO_STEP])

@@ -12,6 +12,7 @@ from typing import Any, Final, Generic, Literal, TypeVar, get_args
 
 from pydantic import BaseModel, GetCoreSchemaHandler
 
+from execution.core._read_back import NOTICE
 from execution.core.events import canonical
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Receipt, Unprepared
 from execution.core.request import Prepared
@@ -111,6 +112,8 @@ class Result:
         version: The system's version or ETag of it.
         data: JSON values for later steps. These four fields together are limited to 16 KiB.
         output: A JSON value for the agent only, such as a tool's whole response. It is cut at 64 KiB.
+        notice: Sentences about the outcome that the person should know. They are added to `say_to_user`, so they must
+            not quote the system's content. They count towards the 16 KiB.
     """
 
     id: str
@@ -119,10 +122,12 @@ class Result:
     version: str = ""
     data: Mapping[str, Any] = field(default_factory=dict)
     output: Any = None
+    notice: str = ""
 
     def receipt(self) -> Receipt:
         """Convert to the engine's form. Raises ValueError or TypeError if it is too large or is not JSON."""
-        text = canonical([str(self.id), str(self.url), str(self.version), dict(self.data)])
+        notice = {NOTICE: str(self.notice)} if self.notice else {}
+        text = canonical([str(self.id), str(self.url), str(self.version), dict(self.data) | notice])
         if len(text.encode()) > RESULT_BYTES_MAX:
             raise ValueError(f"a Result is limited to {RESULT_BYTES_MAX} bytes")
         resource_id, url, version, data = json.loads(text)

@@ -13,6 +13,8 @@ STORED: Final = "remit_stored"
 """What the system has in the places that differ, as text."""
 NOT_STORED: Final = "remit_not_stored"
 """The approved values that the system does not have, as text."""
+NOTICE: Final = "remit_notice"
+"""Sentences that the write's own code adds to the command's status."""
 _FIELDS: Final = (READ_BACK, STORED, NOT_STORED)
 
 

@@ -87,8 +87,9 @@ def _guarded_fields(data: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _loses_undo(signed: Mapping[str, Any], real: Mapping[str, Any]) -> bool:
-    return OUTLOOK_FIELD in signed and not _is_final(signed) and _is_final(real)
+    return OUTLOOK_FIELD in signed and not is_final(signed) and is_final(real)
 
 
-def _is_final(data: Mapping[str, Any]) -> bool:
+def is_final(data: Mapping[str, Any]) -> bool:
+    """Whether a check's result says that the call cannot be undone."""
     return bool(json.loads(data.get(OUTLOOK_FIELD, "{}")).get("kind") == "final")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
 from execution.core._attachments import full_receipt
 from execution.core._check_fields import WARNING_FIELD
-from execution.core._read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
+from execution.core._read_back import DIFFERS, NOT_STORED, NOTICE, READ_BACK, STORED
 from execution.core._refusals import REFUSALS
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
@@ -38,6 +38,16 @@ def with_read_back(view: CommandView, saga: SagaState) -> CommandView:
     )
 
 
+def with_notices(view: CommandView, saga: SagaState) -> CommandView:
+    """Add what the steps of a finished command have said about their outcome."""
+    return replace(view, say_to_user=" ".join([view.say_to_user, *notices_of(saga)])) if view.done else view
+
+
+def notices_of(saga: SagaState) -> list[str]:
+    """Return what the steps have said about their outcome."""
+    return [str(data[NOTICE]) for data in _step_fields(saga) if NOTICE in data]
+
+
 def _describe(found: Mapping[str, Any]) -> str:
     where = next((f" Its result has the values under `{name}`." for name in (NOT_STORED, STORED) if name in found), "")
     if found[READ_BACK] == DIFFERS:
@@ -64,6 +74,9 @@ def _differs(found: Mapping[str, Any]) -> bool:
 
 
 def _read_back_fields(saga: SagaState) -> Mapping[str, Any]:
+    return next((data for data in _step_fields(saga) if READ_BACK in data), {})
+
+
+def _step_fields(saga: SagaState) -> Iterator[Mapping[str, Any]]:
     rows = (row for row in saga.members if row.kind is CommandKind.STEP and row.compensates is None)
-    results = (full_receipt(saga, parse_receipt(row.receipt)).data for row in rows if row.receipt)
-    return next((data for data in results if READ_BACK in data), {})
+    return (full_receipt(saga, parse_receipt(row.receipt)).data for row in rows if row.receipt)

@@ -53,7 +53,7 @@ from execution.tracing import trace_id
 from execution.views._change_requests import with_change_request
 from execution.views._connector_status import with_connector_status
 from execution.views._group_status import with_group_status
-from execution.views._read_back import with_possible_losses, with_read_back
+from execution.views._read_back import with_notices, with_possible_losses, with_read_back
 from execution.views._responses import step_results, system_messages
 from execution.views._same_object import with_later_write
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
@@ -178,7 +178,7 @@ class StatusReader:
             view = with_group_status(conn, view, saga, self._catalog, status_of, contents=whole)
             return with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
-        view = with_connector_status(with_later_write(conn, view, saga), saga, self._catalog)
+        view = with_notices(with_connector_status(with_later_write(conn, view, saga), saga, self._catalog), saga)
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):

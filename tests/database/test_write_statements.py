@@ -1,5 +1,7 @@
 """What is previewed, written and undone in the same way on both databases."""
 
+import json
+
 import pytest
 
 from tests.database.writing import SHOP, Writer, dump, hiding, numbers
@@ -421,7 +423,8 @@ async def test_the_marker_answers_repeats_and_its_rows_need_the_key_and_expire(s
     first = (await deleted.apply()).result
     assert (await deleted.apply()).result == await deleted.operation.lookup(deleted.call) == first
     ((summary, payload),) = shop.db.sql(f"SELECT summary, payload FROM {marker}")
-    assert summary == '{"inserted": 0, "updated": 0, "deleted": 1}'
+    recorded = {"inserted": 0, "updated": 0, "deleted": 1, "command": deleted.call.command_id, "undone": False}
+    assert json.loads(summary) == recorded
     assert b"Bob" not in payload
 
     other = await shop.run("UPDATE account SET balance = 1 WHERE id = 1")

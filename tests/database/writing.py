@@ -76,13 +76,14 @@ class Proposed:
     async def apply(self):
         saved = self.call.saved or (self.operation.save and self.operation.save(self.call))
         self.call = replace(self.call, approved=self.preview.state, saved=saved, planned={})
+        self.call = replace(self.call, is_undoable=not self.irreversible)
         self.result = await self.operation.apply(self.call)
         return self
 
     async def propose_undo(self, planned=None):
         done = Done(key=self.call.key, approved=self.call.approved, saved=self.call.saved, result=self.result)
-        call = replace(self.call, key=f"undo{self.call.key}", original=done, approved=None, saved=None)
-        call = replace(call, planned={} if planned is None else planned)
+        call = replace(self.call, key=self.call.undo_key, original=done, approved=None, saved=None)
+        call = replace(call, command_id=uuid.uuid4().hex, planned={} if planned is None else planned)
         return Proposed(SQL_WRITE.undo, call, await SQL_WRITE.undo.preview(call))
 
     async def undo(self):
@@ -98,17 +99,20 @@ class Writer:
             db.sql(schema)
         self.client = db.connect(**settings)
 
-    async def propose(self, *statements, planned=None):
+    async def propose(self, *statements, planned=None, key=None):
+        key = key or uuid.uuid4().hex[:24]
         call = Call(
             args=SqlWrite(**arguments(*statements)),
             client=self.client,
             settings=self.client.settings,
             place="",
             step="call",
-            key=uuid.uuid4().hex[:24],
+            key=key,
+            write_key=key,
+            undo_key=f"undo{key}",
             key_of=str,
             results={},
-            command_id="command",
+            command_id=uuid.uuid4().hex,
             planned={} if planned is None else planned,
         )
         return Proposed(SQL_WRITE, call, await SQL_WRITE.preview(call))

@@ -181,5 +181,7 @@ class WriteTool:
         """A call that sets a state still shows if making it again would change nothing."""
         if not context.params[SETS_STATE]:
             return None
+        if self.write.still_shows is not None:
+            return await self._binding.still_shows(ports, context)
         found = await self._binding.check(self._intent.checks[0], ports, context)
         return changes_nothing(opened_receipt(found).data) if isinstance(found, Receipt) else None
