@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final, Literal
@@ -40,6 +40,8 @@ class Column:
         base: The type without its length and domain.
         default: The SQL of its default, or an empty string.
         is_serial: The database numbers it.
+        denied: Which of `insert` and `update` the writer may not do to it.
+        closed_schemas: The schemas of its type on which the writer has no USAGE.
     """
 
     name: str
@@ -51,6 +53,26 @@ class Column:
     is_required: bool
     is_generated: bool
     is_serial: bool
+    denied: Collection[str] = ()
+    closed_schemas: Collection[str] = ()
+
+
+@dataclass(frozen=True)
+class Check:
+    """A CHECK constraint. It is testable if it applies to every row, and depends on nothing but the row."""
+
+    name: str
+    condition: str
+    is_testable: bool
+
+
+@dataclass(frozen=True)
+class ExpressionIndex:
+    """A unique index that is partial or has expressions. `condition` selects its rows."""
+
+    name: str
+    keys: Sequence[str]
+    condition: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,7 +99,9 @@ class Trigger:
         columns: The columns of UPDATE OF.
         called_code: The source of everything that it runs, through any depth of function calls.
         is_instead: It is a rule that replaces the statement.
-        is_conditional: It is a rule for some rows only.
+        is_conditional: It is a rule, or a trigger with WHEN, for some rows only.
+        is_before_row: It is a PostgreSQL trigger that runs before each row is written, and so can change or skip it.
+        function: The OID of a PostgreSQL trigger's function.
     """
 
     name: str
@@ -88,6 +112,8 @@ class Trigger:
     called_code: str = field(default="", repr=False)
     is_instead: bool = False
     is_conditional: bool = False
+    is_before_row: bool = False
+    function: int = 0
 
     @cached_property
     def stamps(self) -> frozenset[str]:
@@ -136,6 +162,10 @@ class Table:
         key: The primary key, or else a unique key without nulls.
         uniques: The columns of each unique key that is checked at once, by name.
         rights: What the writer may do.
+        policies: The SQL conditions that row security sets the writer, if it applies. The keys `select`, `update` and
+            `delete` are for existing rows, and `insert` and `updated` are for new ones.
+        is_filtered: Row security may hide some of its rows from the reader.
+        reader_policies: The names of the policies that decide which rows the reader sees.
         is_inherited: Other tables inherit from it, so its keys do not cover all the rows that it shows.
         replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
     """
@@ -155,6 +185,11 @@ class Table:
     has_row_security: bool = False
     is_inherited: bool = False
     replaces_rows: bool = False
+    checks: tuple[Check, ...] = ()
+    expression_indexes: tuple[ExpressionIndex, ...] = ()
+    policies: Mapping[str, str] = field(default_factory=dict)
+    is_filtered: bool = False
+    reader_policies: tuple[str, ...] = ()
 
     @cached_property
     def sql(self) -> str:
@@ -176,6 +211,17 @@ class Table:
         """The key, unless a part of it is left out."""
         return self.key if set(self.key) <= set(self.visible) else ()
 
+    @property
+    def can_lock(self) -> bool:
+        """Whether the writer can lock its rows, for which PostgreSQL requires the right to update them."""
+        return "update" in self.rights and self.policies.get("update") != "false"
+
+    def conditions(self, action: Action) -> list[str]:
+        """Return the row security conditions that can keep the writer from an action."""
+        commands = ("select", action, "updated" if action == "update" else action)
+        found = dict.fromkeys(self.policies.get(command, "true") for command in commands)
+        return [condition for condition in found if condition != "true"]
+
     def fired_by(self, action: Action, columns: Collection[str] = ()) -> list[Trigger]:
         """Return the triggers and rules for an action. `columns` are those that an UPDATE assigns."""
         return [
@@ -196,10 +242,19 @@ class Table:
 
 
 class Catalog(ABC):
-    """Loads tables on first use. It lives for one preview or write, so a changed schema is noticed."""
+    """Loads tables on first use. It lives for one preview or write, so a changed schema is noticed.
 
-    def __init__(self) -> None:
+    Attributes:
+        writer: The name of the writer's role, if the database has roles.
+    """
+
+    def __init__(self, writer: str = "") -> None:
+        self.writer = writer
         self._tables: dict[Name, Table] = {}
+
+    def loaded(self) -> list[Table]:
+        """Return the tables that have been used so far."""
+        return list(self._tables.values())
 
     async def table(self, session: Session, name: Name) -> Table:
         """Return a table by its exact schema and name. Raises Rejected if it does not exist."""

@@ -8,7 +8,17 @@ import json
 from collections.abc import Collection
 from typing import Any, Final
 
-from adapters._database._catalog import Catalog, Column, ForeignKey, Name, Referential, Table, Trigger
+from adapters._database._catalog import (
+    Catalog,
+    Check,
+    Column,
+    ExpressionIndex,
+    ForeignKey,
+    Name,
+    Referential,
+    Table,
+    Trigger,
+)
 from adapters._database.connection_session import Session
 from adapters._database.settings import quoted
 from execution.api.model import Rejected
@@ -22,6 +32,8 @@ _REFERENTIAL: Final[dict[str, Referential]] = {
     "d": "set default",
 }
 _TRIGGER_BITS: Final = {"insert": 4, "delete": 8, "update": 16}
+_BEFORE_ROW_BITS: Final = 3
+_POLICY_COMMANDS: Final = {"select": "r", "insert": "a", "update": "w", "updated": "w", "delete": "d"}
 _RULE_EVENTS: Final = {"2": "update", "3": "insert", "4": "delete"}
 # These are volatile, but they change nothing except a sequence.
 _HARMLESS: Final = frozenset(
@@ -57,6 +69,21 @@ def _called_code(code: str) -> str:
       ) SELECT string_agg(definition, ';' ORDER BY definition) FROM called)"""
 
 
+def _policies(role: str) -> str:
+    """Select the policies of the table `me` that apply to a role, or null if row security does not apply to it."""
+    return f"""(
+      SELECT ARRAY(
+        SELECT json_build_object(
+          'name', polname, 'command', polcmd, 'is_permissive', polpermissive,
+          'using', pg_get_expr(polqual, polrelid), 'check', pg_get_expr(coalesce(polwithcheck, polqual), polrelid))
+        FROM pg_policy WHERE polrelid = me.oid AND EXISTS (
+          SELECT FROM unnest(polroles) given
+          WHERE CASE given WHEN 0 THEN true ELSE pg_has_role(r.oid, given, 'usage') END)
+        ORDER BY polname)
+      FROM pg_roles r WHERE rolname = {role} AND relrowsecurity AND NOT (rolsuper OR rolbypassrls)
+        AND (relforcerowsecurity OR NOT pg_has_role(r.oid, relowner, 'usage')))"""
+
+
 # Fields that older releases lack are read through to_jsonb.
 _TABLE: Final = f"""
 WITH RECURSIVE me AS (
@@ -74,8 +101,29 @@ SELECT json_build_object(
     SELECT r FROM unnest(ARRAY['select', 'insert', 'update', 'delete']) r
     WHERE has_table_privilege($4::name, me.oid, r)
        OR CASE WHEN r IN ('insert', 'update') THEN has_any_column_privilege($4::name, me.oid, r) END),
+  'reader_policies', {_policies("$3::name")}, 'writer_policies', {_policies("$4::name")},
+  'checks', ARRAY(
+    SELECT json_build_object(
+      'name', conname, 'condition', pg_get_expr(conbin, conrelid),
+      'is_testable', NOT connoinherit AND NOT EXISTS (
+        SELECT FROM pg_depend JOIN pg_proc p ON refclassid = 'pg_proc'::regclass AND p.oid = refobjid
+        WHERE classid = 'pg_constraint'::regclass AND objid = k.oid AND provolatile <> 'i'))
+    FROM pg_constraint k WHERE conrelid = me.oid AND contype = 'c' AND NOT to_jsonb(k) @> '{{"conenforced": false}}'
+    ORDER BY conname),
+  'expression_indexes', ARRAY(
+    SELECT json_build_object(
+      'name', x.relname, 'condition', coalesce(pg_get_expr(indpred, indrelid), 'true'),
+      'keys', ARRAY(SELECT pg_get_indexdef(indexrelid, place, true) FROM generate_series(1, indnkeyatts) place))
+    FROM pg_index JOIN pg_class x ON x.oid = indexrelid
+    WHERE indrelid = me.oid AND indisunique AND indisvalid AND (indpred IS NOT NULL OR indexprs IS NOT NULL)
+    ORDER BY x.relname),
   'columns', ARRAY(
     SELECT json_build_object(
+      'denied', ARRAY(
+        SELECT r FROM unnest(ARRAY['insert', 'update']) r WHERE NOT has_column_privilege($4::name, me.oid, attnum, r)),
+      'closed_schemas', ARRAY(
+        SELECT DISTINCT nspname FROM pg_type used JOIN pg_namespace n ON n.oid = used.typnamespace
+        WHERE used.oid IN (t.oid, t.typbasetype) AND NOT has_schema_privilege($4::name, n.oid, 'usage')),
       'name', attname, 'type', format_type(atttypid, atttypmod),
       'base', format_type(CASE WHEN typtype = 'd' THEN typbasetype ELSE atttypid END, -1),
       'default', coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0), ''),
@@ -106,10 +154,12 @@ SELECT json_build_object(
   'triggers', ARRAY(
     SELECT DISTINCT ON (tgname, tgfoid) json_build_object(
       'name', tgname, 'type', tgtype, 'columns', {_names("tgrelid", "tgattr::int2[]")},
+      'oid', tgfoid::bigint, 'is_conditional', tgqual IS NOT NULL OR tgrelid <> me.oid,
       'function', proname, 'code', prosrc, 'arguments', encode(tgargs, 'escape'),
       'called_code', {_called_code("p.prosrc")})
     FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
-    WHERE tgrelid IN (TABLE below) AND NOT tgisinternal AND tgenabled IN ('O', 'A') ORDER BY tgname, tgfoid),
+    WHERE tgrelid IN (TABLE below) AND NOT tgisinternal AND tgenabled IN ('O', 'A')
+    ORDER BY tgname, tgfoid, tgrelid <> me.oid),
   'rules', ARRAY(
     SELECT json_build_object(
       'name', rulename, 'event', ev_type, 'is_instead', is_instead, 'is_conditional', ev_qual::text <> '<>',
@@ -156,7 +206,7 @@ class PostgresqlCatalog(Catalog):
     """Either login can read it. It is given the names of their roles."""
 
     def __init__(self, reader: str, writer: str) -> None:
-        super().__init__()
+        super().__init__(writer)
         self._roles = (reader, writer)
 
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
@@ -203,7 +253,31 @@ class PostgresqlCatalog(Catalog):
             rights=frozenset(found["rights"]),
             has_row_security=found["has_row_security"],
             is_inherited=found["is_inherited"],
+            checks=tuple(Check(**each) for each in found["checks"]),
+            expression_indexes=tuple(ExpressionIndex(**each) for each in found["expression_indexes"]),
+            policies=_conditions(found["writer_policies"]),
+            is_filtered=_conditions(found["reader_policies"]).get("select", "true") != "true",
+            reader_policies=tuple(each["name"] for each in found["reader_policies"] or () if each["command"] in "r*"),
         )
+
+
+def _conditions(policies: list[dict[str, Any]] | None) -> dict[str, str]:
+    """Combine a role's policies as PostgreSQL does: one permissive policy and all restrictive ones must hold."""
+    if policies is None:
+        return {}
+    conditions = {}
+    for command, letter in _POLICY_COMMANDS.items():
+        clause = "check" if command in ("insert", "updated") else "using"
+        applying = [each for each in policies if each["command"] in (letter, "*") and each[clause]]
+        permissive = [each[clause] for each in applying if each["is_permissive"] and each[clause] != "false"]
+        required = [each[clause] for each in applying if not each["is_permissive"] and each[clause] != "true"]
+        if "true" not in permissive:
+            required.append(" OR ".join(permissive) or "false")
+        if "false" in required:
+            conditions[command] = "false"
+        else:
+            conditions[command] = " AND ".join(f"({each})" for each in required) or "true"
+    return conditions
 
 
 def _foreign_key(found: dict[str, Any]) -> ForeignKey:
@@ -229,6 +303,9 @@ def _trigger(found: dict[str, Any]) -> Trigger:
         columns=frozenset(found["columns"]),
         code=" ".join([code, *arguments]),
         called_code=found["called_code"],
+        is_conditional=found["is_conditional"],
+        is_before_row=found["type"] & _BEFORE_ROW_BITS == _BEFORE_ROW_BITS,
+        function=found["oid"],
     )
 
 

@@ -7,10 +7,11 @@ from collections.abc import Collection
 from itertools import groupby
 from typing import Final
 
-from adapters._database._catalog import Catalog, Column, ForeignKey, Name, Table, Trigger
+from adapters._database._catalog import Catalog, Check, Column, ExpressionIndex, ForeignKey, Name, Table, Trigger
 from adapters._database._statement import ACTIONS
-from adapters._database._statement_text import fold, tokenize
+from adapters._database._statement_text import Fragment, fold, tokenize
 from adapters._database.connection_session import Row, Session
+from adapters._database.routine_code import tokens_of
 from adapters._database.settings import SQLITE_SCHEMA, quoted
 from execution.api.model import Rejected
 
@@ -24,6 +25,10 @@ _COLUMNS: Final = 'SELECT name, type, "notnull", dflt_value, pk, hidden FROM pra
 _UNIQUES: Final = """
 SELECT i.name, i.origin, c.name FROM pragma_index_list(?1) i, pragma_index_info(i.name) c
 WHERE i."unique" AND NOT i.partial ORDER BY i.name, c.seqno
+"""
+_EXPRESSION_INDEXES: Final = """
+SELECT i.name, m.sql FROM pragma_index_list(?1) i JOIN sqlite_master m ON m.name = i.name AND m.type = 'index'
+WHERE i."unique" AND (i.partial OR EXISTS (SELECT 1 FROM pragma_index_info(i.name) c WHERE c.name IS NULL)) ORDER BY 1
 """
 _FOREIGN_KEYS: Final = """
 SELECT m.name, f.id, f."table", f.on_delete, f.on_update, f."from", p.name
@@ -88,6 +93,7 @@ class SqliteCatalog(Catalog):
         uniques = {index: names for index, names in listed.items() if None not in names}
         keys = (names for names in uniques.values() if all(columns[each].is_required for each in names))
         foreign_keys = await self._foreign_keys(session, table)
+        expression_indexes = (await session.run(_EXPRESSION_INDEXES, [table])).rows
         return Table(
             schema=SQLITE_SCHEMA,
             name=table,
@@ -102,6 +108,8 @@ class SqliteCatalog(Catalog):
             triggers=tuple(_trigger(row[0], row[1], columns) for row in (await session.run(_TRIGGERS, [table])).rows),
             rights=frozenset({"select", *ACTIONS}),
             replaces_rows=re.search(r"\bconflict\s+replace\b", definition, re.I) is not None,
+            checks=_checks(definition),
+            expression_indexes=tuple(_expression_index(*row) for row in expression_indexes),
         )
 
     async def _foreign_keys(self, session: Session, table: str) -> list[ForeignKey]:
@@ -128,6 +136,31 @@ class SqliteCatalog(Catalog):
 
 def _affinity(declared: str) -> str:
     return next((name for pattern, name in _AFFINITIES.items() if re.search(pattern, declared, re.I)), "NUMERIC")
+
+
+def _bracketed(text: Fragment) -> Fragment:
+    """Return the content of the parentheses with which the text starts."""
+    return text[1 : text.find(")")]
+
+
+def _checks(definition: str) -> tuple[Check, ...]:
+    """Rows that are not stored lack their columns' collations, so a constraint on such a column is not testable."""
+    text = tokens_of(definition, is_sqlite=True)
+    parts = _bracketed(text[text.find("(") :]).split()
+    collated = {fold(part.tokens[0].text) for part in parts if part.find("collate") < len(part)}
+    checks = []
+    for index in range(len(text)):
+        if text.at(index) == "check" and text.at(index + 1) == "(":
+            name = text.tokens[index - 1].text if text.at(index - 2) == "constraint" else ""
+            condition = _bracketed(text[index + 1 :])
+            checks.append(Check(name, str(condition), is_testable=collated.isdisjoint(condition.names)))
+    return tuple(checks)
+
+
+def _expression_index(name: str, definition: str) -> ExpressionIndex:
+    text = tokenize(definition, is_sqlite=True)
+    keys = [key[: key.find("asc", "desc")] for key in _bracketed(text[text.find("(") :]).split()]
+    return ExpressionIndex(name, tuple(map(str, keys)), str(text[text.find("where") + 1 :]) or "true")
 
 
 def _trigger(name: str, definition: str, columns: Collection[str]) -> Trigger:

@@ -10,6 +10,7 @@ from adapters._database._catalog import Table
 from adapters._database._page import row_name, shown_values
 from adapters._database._row_source import RowSource
 from adapters._database._rows import RowChange, by_table, known, pick
+from adapters._database.expression_constraints import require_checks, require_unique_expressions
 from execution.api.model import Rejected
 
 
@@ -28,12 +29,14 @@ def require_no_blockers(source: RowSource, cascade: Cascade) -> None:
 
 
 async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) -> None:
-    """Raises Rejected for a null, a duplicate or a missing parent. The overlay must have these changes."""
+    """Raises Rejected for a null, a failed CHECK, a duplicate or a missing parent. The overlay has these changes."""
     for table, group in by_table(change for change in changes if change.after is not None).items():
         if table.root in source.overlay.opaque:
             continue
         triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
         certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
+        stored = {name for name in certain if not table.columns[name].is_generated}
+        await require_checks(source, table, group, stored)
         for name in table.visible:
             is_null = any(change.row[name] is None and change.alters([name]) for change in group)
             if is_null and table.columns[name].is_required and not triggers:
@@ -42,6 +45,7 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
             for columns in table.uniques.values():
                 if set(columns) <= certain:
                     await _require_unique(source, table, columns, _new_values(group, columns))
+            await require_unique_expressions(source, table, group, stored)
         for key in table.references:
             if set(key.columns) <= certain and not key.is_deferred and (values := _new_values(group, key.columns)):
                 await _require_parents(

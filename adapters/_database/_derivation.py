@@ -4,22 +4,24 @@
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from adapters._database._catalog import Column
 from adapters._database._dialect import SEQUENCE_FUNCTIONS
 from adapters._database._row_source import RowSource
 from adapters._database._rows import Identifier, Row, RowChange, Unknown, Value
 from adapters._database._screening import Screened, writable_column
-from adapters._database._statement import Assignment, parse
+from adapters._database._statement import Assignment, OnConflict, parse
 from adapters._database._statement_text import Fragment
 from adapters._database.settings import quoted
 from execution.api.model import Rejected
 
 Collect = Callable[[RowChange], None]
+_DENIED_CODE_OR_TYPE: Final = re.compile("permission denied for (schema|function|type) ")
 
 
 class Underivable(Exception):
@@ -91,8 +93,23 @@ class Derivation(ABC):
         except Rejected as error:
             if error.code != "permission_denied" and "is prohibited" not in error.message:
                 raise
-            advice = "A write can use only the tables and columns that the query tool can read."
-            raise Rejected("left_out", f"{advice} The database said: {error.message}") from None
+            raise self._denial(error.message) from None
+
+    def _denial(self, message: str) -> Rejected:
+        """Explain why the reader may not evaluate the statement. PostgreSQL's own message names no column."""
+        tables = dict.fromkeys(self.screened.mentioned.values())
+        if _DENIED_CODE_OR_TYPE.match(message) and all(table.visible for table in tables):
+            advice = "The operator must grant that to Remit's reader and writer."
+            return Rejected("permission_denied", f"The statement needs a privilege: {message} {advice}")
+        statement = self.statement
+        values = (each.value for each in (*statement.assignments, *(statement.conflict or OnConflict()).assignments))
+        clauses = (statement.ctes, statement.joined, statement.where, statement.source, *values)
+        names = {name for clause in clauses for name in clause.names}
+        used = [f"{each.label}.{name}" for each in tables for name in each.hidden if self.dialect.name(name) in names]
+        advice = "A write can use only the tables and columns that the query tool can read."
+        if used:
+            return Rejected("left_out", f"The column {used[0]} is left out, so it cannot be read or tested. {advice}")
+        return Rejected("left_out", f"{advice} The database said: {message}")
 
     async def count_of(self, query: str) -> int:
         """Return the number of a query's rows."""

@@ -61,6 +61,8 @@ class Effect:
         has_exact_counts: Whether `counts` covers every cascade.
         reason: Why the rows are unknown.
         updated: The columns that ON CONFLICT DO UPDATE assigns.
+        notes: Sentences for the approver.
+        warnings: Sentences for the approver that also keep a rule from approving.
     """
 
     screened: Screened
@@ -77,6 +79,8 @@ class Effect:
     has_exact_counts: bool = True
     reason: str = ""
     updated: tuple[str, ...] = ()
+    notes: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     @property
     def table(self) -> Table:

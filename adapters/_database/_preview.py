@@ -18,6 +18,8 @@ from adapters._database._row_source import RowSource, open_catalog
 from adapters._database._rows import Overlay
 from adapters._database._screening import screen
 from adapters._database.connection import Database
+from adapters._database.write_checks import WriteChecks
+from adapters._database.write_policies import naming_failed_policies
 from execution.api._connector import Fact, Preview
 from execution.api.model import Rejected
 from execution.core._changes import Change, ChangeAction, ChangeList
@@ -86,10 +88,13 @@ async def forecast(database: Database, statements: Sequence[Requested], overlay:
     found = []
     async with database.reading(timeout_s(database)) as session:
         source = RowSource(session, catalog, overlay)
+        checks = WriteChecks(database, source)
         for index, requested in enumerate(statements):
             with numbered(index, len(statements)):
-                effect = await predict(source, await screen(source, requested.sql), requested.rows)
-                found.append(await obstacles(source, effect))
+                async with naming_failed_policies(source):
+                    effect = await predict(source, await screen(source, requested.sql), requested.rows)
+                await checks.require_allowed(effect)
+                found.append(await obstacles(source, effect) or await checks.undo_obstacles(effect))
                 effect.add_to(overlay)
                 if effect.mode is Mode.LISTED:
                     require_no_blockers(source, effect.cascade)
@@ -108,6 +113,7 @@ def describe(found: Forecast, *, is_provisional: bool) -> Preview:
         share = _page.ENTRIES_MAX // len(sizes) if sum(sizes) > _page.ENTRIES_MAX else _page.ENTRIES_MAX
         changes += _entries(found.dialect, effect, irreversible, share)
         warnings += _warnings(effect, f"Statement {index + 1}" if len(sizes) > 1 else "The statement")
+        notes += effect.notes
         notes += [
             f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
             for table in effect.cascade.guarded
@@ -147,7 +153,7 @@ def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
 
 def _warnings(effect: Effect, subject: str) -> list[str]:
     reached = ", ".join(f"{_PAST[action]} in {label}" for label, action in _reached_tables(effect))
-    warnings = []
+    warnings = list(effect.warnings)
     if effect.mode is Mode.UNKNOWN:
         warnings.append(
             f"{subject}'s rows are unknown, because {effect.reason}. "

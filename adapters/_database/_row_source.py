@@ -88,12 +88,12 @@ class RowSource:
 
     def lock(self, table: Table, alias: str) -> str:
         """Return the clause that locks a query's rows. SQLite's writer already holds the only lock."""
-        can_lock = self.locks and not self.dialect.is_sqlite and "update" in table.rights
+        can_lock = self.locks and not self.dialect.is_sqlite and table.can_lock
         return f" FOR UPDATE OF {alias}" if can_lock else ""
 
-    def listed(self, table: Table, rows: Collection[Row], prefix: str = "") -> str:
+    def listed(self, table: Table, rows: Collection[Row], prefix: str = "", *, names: Sequence[str] = ()) -> str:
         """Return a query of these rows, in which unknown values are null and `remit_row` is the position."""
-        names = table.visible
+        names = names or table.visible
         columns = [table.columns[name] for name in names]
         values = [[_stored(row[name]) for name in names] for row in rows]
         listed = ", ".join(

@@ -10,6 +10,7 @@ from typing import Final
 from adapters._database._catalog import Column, Name, Table
 from adapters._database._row_source import RowSource
 from adapters._database._statement import Malformed, Statement, parse
+from adapters._database.routine_code import references
 from execution.api.model import Rejected
 
 _SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
@@ -22,6 +23,14 @@ class Screened:
     statement: Statement
     table: Table
     mentioned: Mapping[Name, Table]
+
+    @property
+    def read_tables(self) -> list[Table]:
+        """The relations in which it searches. A column or an alias can have a relation's name too."""
+        used = [(each.schema, each.name) for each in references(self.statement.text) if each.use == "select"]
+        tables = [self.mentioned[name] for name in used if name in self.mentioned]
+        own = [] if self.statement.action == "insert" else [self.table]
+        return list(dict.fromkeys([*own, *tables]))
 
 
 async def screen(source: RowSource, sql: str) -> Screened:

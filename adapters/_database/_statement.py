@@ -15,11 +15,21 @@ _EMPTY: Final = Fragment("", ())
 _QUERY_WORDS: Final = ("select", "with", "values", "table", "(")
 _AFTER_TABLE: Final = ("set", "where", "using", "default", "overriding", "indexed", "not", "order", "limit")
 _ADVICE: Final = {
-    "select": "Use the query tool to read.",
+    **dict.fromkeys(("select", "explain", "show"), "Use the query tool to read."),
     "merge": "Write it as INSERT, UPDATE and DELETE statements, or as INSERT ... ON CONFLICT.",
     "replace": "It deletes rows without showing them. Use INSERT ... ON CONFLICT DO UPDATE.",
     "truncate": "Use DELETE.",
-} | dict.fromkeys(("begin", "start", "commit", "rollback", "end"), "The statements of a call are one transaction.")
+    **dict.fromkeys(("begin", "start", "commit", "rollback", "end"), "The statements of a call are one transaction."),
+    **dict.fromkeys(
+        ("create", "alter", "drop", "comment", "grant", "revoke"),
+        "Remit does not change schemas or privileges. Use the application's migration tool.",
+    ),
+    **dict.fromkeys(
+        ("call", "do"),
+        "Remit cannot show beforehand which rows a routine changes. Propose its INSERT, UPDATE and DELETE statements.",
+    ),
+}
+_LOCK_STRENGTHS: Final = ("update", "no", "share", "key")
 
 
 class Malformed(Rejected):
@@ -108,13 +118,14 @@ def parse(sql: str, *, is_sqlite: bool) -> Statement:
     text = tokenize(sql, is_sqlite=is_sqlite)
     while text.at(len(text) - 1) == ";":
         text = text[:-1]
-    _require_one_statement(text)
+    if text.at(0) not in _ADVICE:  # the body of a routine or a trigger has semicolons too
+        _require_one_statement(text)
     start = text.find(*ACTIONS, "merge", "replace", "select") if text.at(0) == "with" else 0
     verb = text.at(start)
     if verb in ACTIONS and text.at(start + 1) == "or" and text.at(start + 2) == "replace":
         verb = "replace"
     if verb not in ACTIONS:
-        advice = _ADVICE.get(verb, "Remit runs only INSERT, UPDATE and DELETE, and no DDL.")
+        advice = _ADVICE.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
         raise Rejected("unsupported_statement", f"{verb.upper()[:40] or 'This statement'} is refused. {advice}")
     text = text[: text.find("returning")]
     rest = text[start + 1 :]
@@ -140,6 +151,12 @@ def _require_one_statement(text: Fragment) -> None:
         if is_cte and text.at(index + 1) in (*ACTIONS, "merge"):
             advice = "Make it a statement of its own. A later statement can find its rows with a subquery."
             raise Rejected("unsupported_statement", f"A WITH query that writes is refused. {advice}")
+        if text.at(index) == "for" and text.at(index + 1) in _LOCK_STRENGTHS:
+            raise Rejected(
+                "unsupported_statement",
+                "Drop the locking clause, such as FOR UPDATE SKIP LOCKED. A preview cannot lock rows, "
+                "and Remit itself locks the approved rows when it writes them.",
+            )
         if token.kind == "name" and re.search('u&"', text.source[max(token.start - 2, 0) : token.start + 3], re.I):
             raise Rejected("unsupported_statement", 'Write the name without U&"..." escapes.')
 

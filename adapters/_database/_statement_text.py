@@ -7,10 +7,11 @@ import string
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final, Literal, NamedTuple
+from typing import ClassVar, Final, Literal, NamedTuple
 
-import sqlglot
 from sqlglot import TokenType
+from sqlglot.dialects.postgres import Postgres
+from sqlglot.dialects.sqlite import SQLite
 from sqlglot.errors import TokenError
 
 from execution.api.model import Rejected
@@ -18,6 +19,16 @@ from execution.api.model import Rejected
 _WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$)")
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 _NESTING: Final = {"(": 1, "[": 1, ")": -1, "]": -1}
+
+
+class _PostgresqlTokenizer(Postgres.Tokenizer):
+    """By default, sqlglot reads everything after a word such as CALL or DECLARE as one string."""
+
+    COMMANDS: ClassVar[set[TokenType]] = set()
+
+
+class _SqliteTokenizer(SQLite.Tokenizer):
+    COMMANDS: ClassVar[set[TokenType]] = set()
 
 
 def fold(name: str) -> str:
@@ -131,8 +142,9 @@ class Fragment:
 
 def tokenize(sql: str, *, is_sqlite: bool) -> Fragment:
     """Split SQL into tokens. Names are folded as the database folds them."""
+    tokenizer = _SqliteTokenizer("sqlite") if is_sqlite else _PostgresqlTokenizer("postgres")
     try:
-        found = sqlglot.tokenize(sql, read="sqlite" if is_sqlite else "postgres")
+        found = tokenizer.tokenize(sql)
     except TokenError:
         raise Rejected("invalid_sql", "A string, quoted name or comment is not closed.") from None
     tokens = []

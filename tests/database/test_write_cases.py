@@ -45,7 +45,8 @@ async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
             arguments(
                 "UPDATE customer SET note = 'x' WHERE id = 1",
                 "UPDATE account SET balance = balance + 50 WHERE id = 1",
-                "UPDATE account SET balance = balance - 50 WHERE id = 2",
+                # The preview cannot test the CHECK constraint on a value that depends on the time.
+                "UPDATE account SET balance = -length(CAST(current_date AS text)) WHERE id = 2",
             ),
         )
         assert (third["state"], third["error_code"]) == ("FAILED", "constraint_violated")
