@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from adapters._kubernetes import _reads, _titles
+from adapters._kubernetes import _reads, _titles, logs
 from adapters._kubernetes._api import Api
-from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments, PatchArguments, split_manifest
+from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, PatchArguments, split_manifest
 from adapters._kubernetes._operations import Operation
 from adapters._kubernetes._previews import Facts
 from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch
@@ -28,11 +28,6 @@ async def _check(api: Api) -> None:
         raise Rejected("not_kubernetes", f"{api.settings.server} is not a Kubernetes API server.")
 
 
-def _names_its_object(args: ApplyArguments) -> bool:
-    """A manifest with `generateName` creates another object each time."""
-    return "generateName" not in args.manifest
-
-
 connector: Final = Connector(
     settings=Settings,
     connect=Api,
@@ -51,7 +46,7 @@ connector: Final = Connector(
             summary="Get one Kubernetes object with its status, or list the objects of a kind, such as pods or events.",
             arguments=_reads.GetArguments,
         ),
-        Read("logs", _reads.logs, summary="Read the end of a pod's log.", arguments=_reads.LogsArguments),
+        Read("logs", logs.logs, summary="Read the end of a pod's log, or search it.", arguments=logs.LogsArguments),
         Write(
             "apply",
             summary=(
@@ -62,7 +57,7 @@ connector: Final = Connector(
             arguments=ApplyArguments,
             title=_titles.apply_title,
             parts=split_manifest,
-            is_idempotent=_names_its_object,
+            is_idempotent=ApplyArguments.names_its_object,
             **Operation(draft_apply).functions(),
             **_EVERY_WRITE,
         ),
@@ -71,14 +66,14 @@ connector: Final = Connector(
             summary="Change some fields of one Kubernetes object, such as its replicas, an image or a ConfigMap's key.",
             arguments=PatchArguments,
             title=_titles.patch_title,
-            is_idempotent=lambda args: not args.shifts_items(),
+            is_idempotent=PatchArguments.sets_state,
             **Operation(draft_patch).functions(),
             **_EVERY_WRITE,
         ),
         Write(
             "delete",
             summary="Delete one Kubernetes object, with the objects that it owns.",
-            arguments=ObjectArguments,
+            arguments=DeleteArguments,
             title=_titles.delete_title,
             is_idempotent=True,
             **Operation(draft_delete).functions(),

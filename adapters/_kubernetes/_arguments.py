@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, Self
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from adapters._kubernetes._content import SERVER_METADATA
 from adapters._kubernetes._fields import Object
@@ -24,12 +24,27 @@ class Arguments(BaseModel):
 
 
 class ApplyArguments(Arguments):
-    manifest: str | dict[str, Any] = Field(description="YAML or JSON. Separate several objects with ---.")
+    manifest: str | dict[str, Any] | None = Field(None, description="YAML or JSON. Separate several objects with ---.")
     namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
+    run_cronjob: str = Field("", max_length=52, description="Instead of a manifest: the name of a CronJob to run now.")
+
+    @model_validator(mode="after")
+    def _require_one_source(self) -> Self:
+        if (self.manifest is None) != bool(self.run_cronjob):
+            raise ValueError("give either manifest or run_cronjob")
+        return self
+
+    def names_its_object(self) -> bool:
+        """A manifest with `generateName`, like the run of a CronJob, creates another object each time."""
+        return self.manifest is not None and "generateName" not in self.manifest
 
     def objects(self) -> list[Object]:
         """Return the manifest's objects, without the metadata that only the cluster sets. Raises Rejected."""
         manifest = self.manifest
+        if manifest is None:  # the rest of the Job comes from the stored CronJob
+            return [
+                {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"generateName": f"{self.run_cronjob}-manual-"}}
+            ]
         documents = read_documents(manifest) if isinstance(manifest, str) else [checked_copy(manifest)]
         objects = [_checked(item, number) for number, item in enumerate(_items(documents), start=1)]
         if not objects:
@@ -49,13 +64,38 @@ class ObjectArguments(Arguments):
     namespace: str = Field("", max_length=253, description=NAMESPACE_HELP)
 
 
+class DeleteArguments(ObjectArguments):
+    keep_dependents: bool = Field(False, description="Keep the objects that it owns, like --cascade=orphan.")
+
+
 class PatchArguments(ObjectArguments):
-    patch: dict[str, Any] | list[dict[str, Any]] | str = Field(
-        description='The fields to set, such as {"spec": {"replicas": 3}}; null removes one. A list is a JSON patch.'
+    patch: dict[str, Any] | list[dict[str, Any]] | str | None = Field(
+        None,
+        description='The fields to set, such as {"spec": {"replicas": 3}}; null removes one. A list is a JSON patch.',
     )
     type: Literal["strategic", "merge", "json"] | None = Field(
         None, description="By default strategic, which merges containers by name, or merge for a custom resource."
     )
+    subresource: Literal["status", "resize"] | None = Field(
+        None, description="status to patch an object's status, or resize to change a running pod's resources."
+    )
+    to_revision: Literal["previous"] | int | None = Field(
+        None, description="Instead of a patch: roll a Deployment back, like kubectl rollout undo."
+    )
+
+    @model_validator(mode="after")
+    def _require_one_source(self) -> Self:
+        if (self.patch is None) == (self.to_revision is None):
+            raise ValueError("give either patch or to_revision")
+        if self.to_revision is not None and (self.type or self.subresource):
+            raise ValueError("to_revision takes no type and no subresource")
+        return self
+
+    def sets_state(self) -> bool:
+        """Whether a second run would change nothing. A second rollback to the previous revision reverses the first."""
+        if self.to_revision is not None:
+            return self.to_revision != "previous"
+        return not self.shifts_items()
 
     def body(self) -> Any:
         documents = read_documents(self.patch) if isinstance(self.patch, str) else [checked_copy(self.patch)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from typing import Final
 
 from adapters._kubernetes._dependents import Dependents
@@ -35,6 +36,10 @@ def why_irreversible(draft: Draft, dependents: Dependents) -> str:
         return ""
     if draft.address.kind.is_secret:
         return "Remit keeps no copy of a Secret."
+    if draft.request.subresource == "status":
+        return "Its controller may act on the new status at once, and writes the status itself."
+    if draft.request.subresource == "resize":
+        return "Its containers may restart. To return to the former size, propose another resize."
     if is_final_removal(draft):
         return "Without its finalizers, the object is deleted at once, and their cleanup is skipped."
     if dig(draft.old, "metadata", "deletionTimestamp"):
@@ -68,6 +73,12 @@ def effect_notes(draft: Draft) -> list[str]:
     return notes
 
 
+def kept_note(dependents: Dependents) -> str:
+    counts = Counter(each.address.kind.label for each in dependents.kept)
+    listed = ", ".join(f"{label} ({count:,})" for label, count in sorted(counts.items())) or "none found"
+    return f"The objects that it owns stay, and it no longer manages them: {listed}."
+
+
 def recreation_note(draft: Draft, dependents: Dependents) -> str:
     rebuilt = " Its pods start again, and its history is lost." if dependents.found else ""
     return _AFTER_RECREATION.get(draft.address.kind.label, f"An undo creates it anew, with another UID.{rebuilt}")
@@ -86,10 +97,13 @@ def unseen_effect(draft: Draft) -> str:
 def _why_deletion_is_final(draft: Draft, dependents: Dependents) -> str:
     if reason := _LOST_ON_DELETION.get(draft.address.kind.label):
         return reason
-    if dig(draft.old, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
+    deletes_claims = dig(draft.old, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete"
+    if deletes_claims and not draft.request.keeps_dependents:
         return "Its volume claims are deleted with it, because whenDeleted is Delete."
     if dependents.lasting:
         return "Other objects are deleted with it, and Remit keeps no copy of them."
+    if any(not each.is_rebuilt for each in dependents.kept):
+        return "The objects that it owns lose their owner, and an undo would not restore that."
     if dig(draft.old, "metadata", "finalizers"):
         return "Its finalizers may delete what it manages, inside or outside the cluster."
     if dig(draft.old, "metadata", "ownerReferences"):

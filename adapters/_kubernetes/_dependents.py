@@ -37,10 +37,11 @@ class Dependent:
 
 @dataclass(frozen=True, slots=True)
 class Dependents:
-    """`unlisted` names the kinds that could not be listed to the end."""
+    """`unlisted` names the kinds that could not be listed to the end. `kept` are orphaned instead of deleted."""
 
     found: tuple[Dependent, ...] = ()
     unlisted: tuple[str, ...] = ()
+    kept: tuple[Dependent, ...] = ()
 
     @property
     def lasting(self) -> list[str]:
@@ -58,7 +59,8 @@ async def find_dependents(call: KubeCall, draft: Draft) -> Dependents:
     for earlier in earlier_drafts(call):
         listed = objects.pop(str(earlier.address), None)
         if earlier.after is None:
-            for each in _collect(objects, {listed.uid} if listed else set()):
+            owners = {listed.uid} if listed and not earlier.request.keeps_dependents else set()
+            for each in _collect(objects, owners):
                 del objects[str(each.address)]
         elif namespace in ("", earlier.address.namespace):
             objects[str(earlier.address)] = _dependent(earlier.address.kind, earlier.after)
@@ -69,6 +71,8 @@ async def find_dependents(call: KubeCall, draft: Draft) -> Dependents:
     direct = [each for each in objects.values() if each.address.kind.label in defined]
     if address.kind.label == "Service" and (endpoints := objects.pop(f"Endpoints {address.full_name}", None)):
         direct.append(replace(endpoints, is_handmade=not dig(draft.before, "spec", "selector")))
+    if draft.request.keeps_dependents:
+        return Dependents(tuple(direct), kept=tuple(_collect(objects, gone)))
     return Dependents((*direct, *_collect(objects, gone | {each.uid for each in direct})), unlisted)
 
 

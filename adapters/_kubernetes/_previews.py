@@ -13,6 +13,7 @@ from pydantic import BaseModel
 from adapters._kubernetes._consequences import (
     effect_notes,
     is_final_removal,
+    kept_note,
     recreation_note,
     unseen_effect,
     why_irreversible,
@@ -65,6 +66,8 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
         shown += later_actions(draft)
     if draft.after is None and not irreversible and call.original is None:
         shown.append(recreation_note(draft, dependents))
+    if draft.request.keeps_dependents:
+        shown.append(kept_note(dependents))
     if dependents.unlisted:
         shown.append(_incomplete_note(dependents))
     changes = (_own_change(draft, irreversible), *_dependent_changes(call, dependents))

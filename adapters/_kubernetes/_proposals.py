@@ -10,11 +10,14 @@ from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments, Pat
 from adapters._kubernetes._drafts import Draft, KubeCall, planned_kinds, starting_point
 from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes._fields import ALLOCATED, Object, dig, digest
-from adapters._kubernetes._kinds import Address
+from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, Kind
 from adapters._kubernetes._prediction import predict
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes._secrets import check_write
+from adapters._kubernetes.cron_jobs import job_from_cron_job
 from adapters._kubernetes.dropped_fields import with_dropped_fields
+from adapters._kubernetes.passwords import check_masked_write
+from adapters._kubernetes.revisions import revision_to_restore
 from execution.api.model import Rejected
 
 DELETION_WAIT_S: Final = 60.0
@@ -23,6 +26,8 @@ _NAME_SUFFIX_CHARS: Final = 8
 
 
 async def draft_apply(call: KubeCall) -> Draft:
+    if call.settings.mask_credentials:
+        check_masked_write(call.args.body(), None)
     return with_dropped_fields(await _draft_manifest(call), Request(Verb.APPLY, call.args.body()))
 
 
@@ -35,6 +40,9 @@ async def _draft_manifest(call: KubeCall) -> Draft:
         del manifest["metadata"]["namespace"]
     if address.kind.has_status:
         manifest.pop("status", None)
+    notes: tuple[str, ...] = ()
+    if call.args.run_cronjob:
+        manifest, notes = await job_from_cron_job(call, manifest)
     request = Request(Verb.APPLY, manifest)
     live, before, earlier = await starting_point(call, address)
     if before is not None and not dig(before, "metadata", "deletionTimestamp"):
@@ -44,6 +52,7 @@ async def _draft_manifest(call: KubeCall) -> Draft:
     if address.kind.is_secret:
         check_write(manifest, None, null_removes=False)
     draft = Draft(address=address, request=request, before=None, after=manifest, is_named_later=is_named_later)
+    draft = replace(draft, notes=notes)
     if live is None:
         return await dry_run(call, draft, None)
     if dig(live, "metadata", "deletionTimestamp") or live["metadata"].get("finalizers"):
@@ -55,6 +64,8 @@ async def _draft_manifest(call: KubeCall) -> Draft:
 
 async def draft_patch(call: KubeCall) -> Draft:
     args: PatchArguments = call.args
+    if args.to_revision is not None:
+        return await _draft_rollback(call, args.to_revision)
     body = args.body()
     address = await _named_address(call, "patch")
     default = Verb.STRATEGIC if address.kind.is_built_in else Verb.MERGE
@@ -64,8 +75,24 @@ async def draft_patch(call: KubeCall) -> Draft:
     live, before, earlier = await starting_point(call, address)
     if before is None:
         raise not_found(address)
-    request = Request(verb, body)
+    if call.settings.mask_credentials:
+        check_masked_write(body, before)
+    request = Request(verb, body, subresource=args.subresource or "")
     return with_dropped_fields(await _draft_change(call, address, request, live, before, earlier), request)
+
+
+async def _draft_rollback(call: KubeCall, wanted: int | str) -> Draft:
+    address = await _named_address(call, "patch")
+    live, before, earlier = await starting_point(call, address)
+    if before is None:
+        raise not_found(address)
+    revision = await revision_to_restore(call.client, address, before, wanted)
+    request = Request(Verb.JSON, [{"op": "replace", "path": "/spec/template", "value": revision.template}])
+    draft = await _draft_change(call, address, request, live, before, earlier)
+    notes = [f"It gets the pod template of revision {revision.number}. ConfigMaps and Secrets are not rolled back."]
+    if dig(before, "spec", "paused"):
+        notes.append("It is paused, so its pods are not replaced until it is resumed.")
+    return with_dropped_fields(replace(draft, notes=(*notes, *draft.notes)), request)
 
 
 async def draft_delete(call: KubeCall) -> Draft:
@@ -75,7 +102,10 @@ async def draft_delete(call: KubeCall) -> Draft:
         raise not_found(address)
     if dig(before, "metadata", "deletionTimestamp"):
         raise _terminating(address, before)
-    draft = Draft(address=address, request=Request(Verb.DELETE), before=before, after=None)
+    if call.args.keep_dependents and address.kind.label in (NAMESPACE, DEFINITION):
+        raise Rejected("invalid", f"The cluster always deletes the objects of a {address.kind.label} with it.")
+    request = Request(Verb.DELETE, keeps_dependents=call.args.keep_dependents)
+    draft = Draft(address=address, request=request, before=before, after=None)
     return _pinned(draft, earlier)
 
 
@@ -110,9 +140,20 @@ async def _manifest_address(call: KubeCall) -> Address:
 async def _named_address(call: KubeCall, verb: str) -> Address:
     args: ObjectArguments = call.args
     kind = await call.client.kind_called(args.kind, planned_kinds(call))
+    if isinstance(args, PatchArguments) and args.subresource:
+        kind = _through_subresource(kind, args.subresource)
     address = call.client.address(kind, args.namespace, args.name)
     await call.client.require_writable(kind, verb)
     return address
+
+
+def _through_subresource(kind: Kind, subresource: str) -> Kind:
+    """Return the kind as a write to the subresource sees it. For `status`, the status is part of the content."""
+    if subresource == "resize" and kind.label == "Pod":
+        return kind
+    if subresource == "status" and kind.has_status:
+        return replace(kind, has_status=False)
+    raise Rejected("unsupported_kind", f'{kind.label} has no subresource "{subresource}". Patch the object itself.')
 
 
 async def _draft_change(
@@ -124,6 +165,8 @@ async def _draft_change(
     if earlier is None:
         draft = await dry_run(call, draft, live)
         return replace(draft, after=predict(before, request)) if draft.is_predicted else draft
+    if request.subresource:  # a dry run would have to make the earlier call's change through the subresource too
+        return replace(draft, after=predict(before, request), is_predicted=True, is_provisional=True)
     needs_owners = request.verb is Verb.APPLY and earlier.is_predicted
     is_provisional = draft.is_provisional or needs_owners or not before["metadata"].get("managedFields")
     draft = replace(draft, after=predict(before, request), is_predicted=True, is_provisional=is_provisional)

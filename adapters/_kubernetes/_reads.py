@@ -1,8 +1,10 @@
-"""The read tools: one object, a list, or a container's log."""
+"""The read tool for one object or a list."""
 
 from __future__ import annotations
 
+import asyncio
 import json
+import re
 from typing import Any, Final
 
 from pydantic import Field
@@ -13,17 +15,18 @@ from adapters._kubernetes._drafts import KubeCall
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import NAMESPACE, Kind
 from adapters._kubernetes._proposals import not_found
-from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes._rollouts import rollout_state
 from adapters._kubernetes._secrets import without_values
 from adapters._kubernetes._yaml import CUT_MARK
+from adapters._kubernetes.events import newest_events
+from adapters._kubernetes.passwords import mask_value
+from adapters._kubernetes.revisions import revision_history
 from adapters._kubernetes.settings import ALL_NAMESPACES
 from execution.api.model import Rejected
 
 RESULT_BYTES_MAX: Final = 48_000
 TEXT_CHARS_KEPT: Final = 1_000
 _TABLE: Final = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
-_POD: Final = Kind(api_version="v1", name="Pod", plural="pods", is_namespaced=True)
 
 
 class GetArguments(Arguments):
@@ -34,15 +37,6 @@ class GetArguments(Arguments):
     field_selector: str = Field("", max_length=2_000, description="For a list, such as involvedObject.name=web.")
     limit: int = Field(100, ge=1, le=500, description="The most objects in a list.")
     page: str = Field("", max_length=4_000, description="The next_page of the previous list.")
-
-
-class LogsArguments(Arguments):
-    name: str = Field(min_length=1, max_length=253, description="The pod's name.")
-    namespace: str = Field("", max_length=253, description="Omit it for the default namespace.")
-    container: str = Field("", max_length=253, description="Needed if the pod has several.")
-    lines: int = Field(200, ge=1, le=2_000, description="How many of the last lines to return.")
-    since_seconds: int | None = Field(None, ge=1, le=2**31)
-    previous: bool = Field(False, description="Read the container's previous run, as after a crash.")
 
 
 async def get(call: KubeCall) -> Object:
@@ -61,32 +55,14 @@ async def get(call: KubeCall) -> Object:
     stored["metadata"].pop("managedFields", None)
     (stored["metadata"].get("annotations") or {}).pop(LAST_APPLIED, None)
     result: Object = {"object": without_values(stored) if kind.is_secret else stored}
+    if kind.label == "Deployment" and (history := await revision_history(call.client, address, stored)):
+        result["revisions"] = history
+    result = await _masked(call, result)
     if _size(result) > RESULT_BYTES_MAX:
         result = _shortened(result) | {"note": "The object is large, so long texts are cut. Do not write them back."}
     if rollout := rollout_state(kind, stored):
         result["rollout"] = rollout
     return result
-
-
-async def logs(call: KubeCall) -> Object:
-    args: LogsArguments = call.args
-    address = call.client.address(_POD, args.namespace, args.name)
-    options = {"container": args.container, "sinceSeconds": args.since_seconds, "previous": args.previous and "true"}
-    query = {"tailLines": str(args.lines + 1)} | {key: str(value) for key, value in options.items() if value}
-    response = await call.client.http.request("GET", f"{address.path}/log", query=query, accept="*/*")
-    if response.status == 204:
-        return {"log": "", "is_complete": True, "note": "The pod is not on a node yet, so it has no log."}
-    if response.status != 200:
-        error = refusal(response)
-        # A node that cannot be reached is no outage of the cluster.
-        raise Rejected("no_log", error.message) if response.status >= 500 else error
-    lines = response.body.splitlines(keepends=True)
-    kept = b"".join(lines[-args.lines :])[-RESULT_BYTES_MAX:]
-    while _size(log := kept.decode(errors="replace")) > RESULT_BYTES_MAX:
-        kept = kept[len(kept) // 4 :]
-    if len(kept) == len(response.body):
-        return {"log": log, "is_complete": True}
-    return {"log": log, "is_complete": False, "note": "This is only the end of the log."}
 
 
 async def _list(call: KubeCall, kind: Kind) -> Object:
@@ -97,7 +73,10 @@ async def _list(call: KubeCall, kind: Kind) -> Object:
     if is_everywhere and not api.allows(ALL_NAMESPACES):
         raise Rejected("namespace_not_allowed", f"List one of these namespaces: {', '.join(api.settings.namespaces)}.")
     namespace = "" if is_everywhere else api.namespace_for(kind, args.namespace)
-    options = {"labelSelector": args.selector, "fieldSelector": args.field_selector, "continue": args.page}
+    options = {"labelSelector": args.selector, "fieldSelector": args.field_selector}
+    if kind.label == "Event":
+        return await _list_events(call, kind, namespace, {key: value for key, value in options.items() if value})
+    options["continue"] = args.page
     limit = args.limit
     while True:
         query = {"limit": str(limit)} | {key: value for key, value in options.items() if value}
@@ -110,11 +89,35 @@ async def _list(call: KubeCall, kind: Kind) -> Object:
         limit //= 2
     token = dig(table, "metadata", "continue")
     items = [row for row in rows[:limit] if kind.label != NAMESPACE or api.allows(row["name"])]
-    result = {"kind": kind.label, "namespace": namespace, "items": items}
+    result = {"kind": kind.label, "namespace": namespace, "items": await _masked(call, items)}
     if not token and len(rows) <= limit:
         return result | {"is_complete": True}
     more = {"next_page": token} if token else {}
     return result | more | {"is_complete": False, "note": "More objects match. Pass next_page as page, or a selector."}
+
+
+async def _list_events(call: KubeCall, kind: Kind, namespace: str, selectors: dict[str, str]) -> Object:
+    args: GetArguments = call.args
+    if not re.fullmatch(r"[0-9]{0,9}", args.page):
+        raise Rejected("invalid", "page must be the next_page of the previous list of events.")
+    start = int(args.page or 0)
+    table, has_all = await newest_events(call.client, kind.path(namespace), selectors, _TABLE)
+    rows = _rows(table, with_namespace=not namespace)
+    items = await _masked(call, rows[start : start + args.limit])
+    while len(items) > 1 and _size(items) > RESULT_BYTES_MAX:
+        items = items[: len(items) // 2]
+    end = start + len(items)
+    result = {"kind": kind.label, "namespace": namespace, "items": items, "is_complete": has_all and end >= len(rows)}
+    result["note"] = "The newest events come first."
+    if not has_all:
+        result["note"] = f"Only {len(rows):,} events were sorted, so newer ones may be missing. Pass a field_selector."
+    if end < len(rows):
+        result["next_page"] = str(end)
+    return result
+
+
+async def _masked(call: KubeCall, value: Any) -> Any:
+    return await asyncio.to_thread(mask_value, value) if call.settings.mask_credentials else value
 
 
 def _rows(table: Object, *, with_namespace: bool) -> list[Object]:

@@ -39,6 +39,8 @@ class Request:
     verb: Verb
     body: Any = None
     manager: str = MANAGER
+    subresource: str = ""
+    keeps_dependents: bool = False
 
     async def dry_run(self, api: Api, address: Address, live: Object | None) -> Response:
         assert self.verb is not Verb.DELETE, "the options in a DELETE's body would replace dryRun, so it would delete"
@@ -53,7 +55,7 @@ class Request:
         # the fields would not count as applied, and a later manifest could not remove them.
         pins = {key: live["metadata"][key] for key in ("uid", "resourceVersion")} if live else {}
         if self.verb is Verb.DELETE:
-            options = {"preconditions": pins, "propagationPolicy": "Background"}
+            options = {"preconditions": pins, "propagationPolicy": "Orphan" if self.keeps_dependents else "Background"}
             return await api.http.request("DELETE", address.path, body=_encoded(options), is_write=True)
         query = {"fieldManager": self.manager, "fieldValidation": "Strict"} | ({} if is_write else {"dryRun": "All"})
         if self.verb is Verb.POST:
@@ -68,7 +70,7 @@ class Request:
             query["force"] = "true"  # the page names the owners of the fields that this takes over
         return await api.http.request(
             "PATCH",
-            address.path,
+            f"{address.path}/{self.subresource}" if self.subresource else address.path,
             query=query,
             body=_encoded(body),
             content_type=_PATCH_TYPES[self.verb],

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from adapters._kubernetes._api import default_namespace
-from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments
+from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, PatchArguments
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes.settings import Settings
 from execution.api.model import Rejected
@@ -22,6 +22,8 @@ _CLUSTER_WIDE: Final = """
 
 
 def apply_title(args: ApplyArguments, settings: Settings) -> str:
+    if args.run_cronjob:
+        return f"Run {_describe('CronJob', args.namespace, args.run_cronjob, settings)} now"
     try:
         objects = args.objects()
     except Rejected:
@@ -30,12 +32,19 @@ def apply_title(args: ApplyArguments, settings: Settings) -> str:
     return f"Apply {names}" if len(objects) == 1 else f"Apply {len(objects)} objects: {names}"
 
 
-def patch_title(args: ObjectArguments, settings: Settings) -> str:
-    return f"Patch {_describe(args.kind, args.namespace, args.name, settings)}"
+def patch_title(args: PatchArguments, settings: Settings) -> str:
+    name = _describe(args.kind, args.namespace, args.name, settings)
+    if args.to_revision == "previous":
+        return f"Roll {name} back to its previous revision"
+    if args.to_revision is not None:
+        return f"Roll {name} back to revision {args.to_revision}"
+    verb = {None: "Patch", "status": "Patch the status of", "resize": "Resize"}[args.subresource]
+    return f"{verb} {name}"
 
 
-def delete_title(args: ObjectArguments, settings: Settings) -> str:
-    return f"Delete {_describe(args.kind, args.namespace, args.name, settings)}"
+def delete_title(args: DeleteArguments, settings: Settings) -> str:
+    kept = " and keep what it owns" if args.keep_dependents else ""
+    return f"Delete {_describe(args.kind, args.namespace, args.name, settings)}{kept}"
 
 
 def _describe_manifest(manifest: Object, namespace: str, settings: Settings) -> str:

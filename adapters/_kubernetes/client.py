@@ -6,11 +6,13 @@ import math
 import ssl
 import tempfile
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
 
 from adapters._kubernetes.client_credentials import Credentials
+from adapters._kubernetes.passwords import mask_error
 from adapters._kubernetes.settings import Settings, trust_certificates
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings, Proxy
@@ -80,6 +82,8 @@ class KubeClient:
             response = await send(method, target, body or b"", headers)
         if response.status == 401:
             raise Unavailable(message=f"{self.settings.server} refused the credential. It may have expired.")
+        if response.status >= 400 and self.settings.mask_credentials:  # an error can quote the stored object
+            return replace(response, body=mask_error(response.body))
         return response
 
     async def aclose(self) -> None:

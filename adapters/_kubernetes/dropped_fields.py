@@ -39,7 +39,9 @@ def with_dropped_fields(draft: Draft, asked: Request) -> Draft:
         if not draft.changes_nothing:  # the manifest may be an object that was read, with the status it had then
             dropped = [path for path in dropped if path not in status]
     elif status:
-        message = f"The cluster ignores {_listed(status)} in a patch of the object itself."
+        message = (
+            f"The cluster ignores {_listed(status)} in a patch of the object. To write it, set subresource to status."
+        )
         raise Rejected("not_stored", message)
     elif dropped and draft.changes_nothing:
         raise Rejected("not_stored", f"The patch would change nothing. {describe_dropped(dropped)}")

@@ -31,6 +31,7 @@ class Settings(BaseModel):
         tls_server_name: The name in the server's certificate, if it is not the URL's host.
         insecure_skip_tls_verify: Accept any certificate.
         proxy: The URL of an HTTP proxy. It is a secret because it may contain a password.
+        mask_credentials: Hide values that are named or shaped like passwords from agents.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -45,6 +46,7 @@ class Settings(BaseModel):
     tls_server_name: str = ""
     insecure_skip_tls_verify: bool = False
     proxy: Secret | None = None
+    mask_credentials: bool = False
 
     @field_validator("server")
     @classmethod

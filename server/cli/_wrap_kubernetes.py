@@ -56,12 +56,14 @@ def wrap_kubernetes(
         "namespaces": _namespaces(namespaces, saved, context),
         "cluster_wide": saved.get("cluster_wide", False) if cluster_wide is None else cluster_wide,
     }
+    if not saved:
+        keys["mask_credentials"] = True
     keys |= _kube_context.settings_of(context) if context else {}
     settings = _validated(saved | keys, secrets or _saved_secrets(config, name, saved))
     confirm_setup(list(_summary(name, settings, context, saved)), f'Save it as "{name}"?', yes=yes)
     access = _checked_access(settings)
     details = {"server": settings.server, "context": settings.context, "access": asdict(access)}
-    notes = list(_notes(name, access))
+    notes = list(_notes(name, settings, access))
     save_connector(name, CONNECTOR, keys, secrets, home=home, output=output, yes=yes, notes=notes, details=details)
 
 
@@ -157,7 +159,7 @@ def _checked_access(settings: Settings) -> Access:
     return access
 
 
-def _notes(name: str, access: Access) -> Iterator[str]:
+def _notes(name: str, settings: Settings, access: Access) -> Iterator[str]:
     account = f"The account {access.user}".strip()
     if access.is_administrator:
         yield f"{account} is a cluster administrator. An account that RBAC limits to what agents need is safer."
@@ -166,6 +168,10 @@ def _notes(name: str, access: Access) -> Iterator[str]:
     for each in (each for each in access.namespaces if each.is_missing):
         yield f"The namespace {each.name} does not exist yet."
     yield f"Agents read with query_{name}_get and query_{name}_logs, and never see the values of Secrets."
+    if settings.mask_credentials:
+        yield "Other values that are named or shaped like passwords are masked."
+    else:
+        yield f"To mask passwords in other objects and in logs, set mask_credentials = true in [intent.{name}]."
     yield f"propose_{name}_apply, propose_{name}_patch and propose_{name}_delete need your approval."
 
 

@@ -1,0 +1,127 @@
+"""Masks values that are named or shaped like passwords, and refuses a write that would store or evade the mask."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+
+from adapters._kubernetes._secrets import HIDDEN
+from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
+from execution.api.model import Rejected
+
+_PASSWORD_NAME: Final = re.compile(
+    r"(password|passwd|passphrase|pwd|[a-z0-9]_pass|(require|root|db)pass|masterauth|secret|token|credentials?"
+    r"|(api|access|account|secret|private|encryption|signing|license|master|app|auth|admin|client|shared)_?key)"
+    r"(_?\d+|_(base|base_?64|b_?64|hash|value|old|new|prod))?\Z"
+)
+_NAMES_A_SECRET: Final = re.compile(r"(existing|pull|tls|cert|password|credentials?)_?secret\Z|/.*secret\Z")
+_NO_PASSWORD: Final = re.compile(
+    r"|true|false|yes|no|null|none|nil|[|>][-+]?|\*+|\$\(\w+\)|\$\{[\w.]+\}|\$[A-Z_]+|\{\{.*|[{\[]|\{\}|\[\]"
+    r"|(/[\w.-]+){2,}|/app|https?://[^@?]*|(?-i:Invalid|Required|Forbidden|Unsupported)",
+    re.IGNORECASE,
+)
+
+_NAME: Final = r"(?<![\w.-])(?P<name>[\w.-]{0,80}(?:pass|pwd|secret|token|key|credential|masterauth)\w{0,12}+)"
+_QUOTE: Final = r"""(?:\\{0,8}+["'])?"""
+_QUOTED: Final = r"""(?P<quote>\\{0,8}+["'])(?P<quoted>[^\n]{0,4096}?)(?<!\\)(?P=quote)"""
+_WORD: Final = r"""(?P<plain>(?![{\[])(?:(?![&;,] ?[\w ]{1,32}=|\\n)[^\s"']){1,4096})"""
+_REST_OF_LINE: Final = r"""(?P<plain>(?![{\[])(?:(?![ ;&]\w{1,32}=)[^\r\n]){1,4096})"""
+_NAMED_VALUES: Final = tuple(
+    re.compile(pattern, re.IGNORECASE | re.MULTILINE | re.ASCII)
+    for pattern in (
+        # A line of a configuration file.
+        rf"^[ \t]{{0,64}}+(?:- |export )?{_NAME}[ \t]{{0,32}}+[:=][ \t]{{0,32}}+(?:{_QUOTED}|{_REST_OF_LINE})",
+        # A YAML block under the name.
+        rf"^(?P<indent> {{0,64}}+){_NAME}: [|>][-+]?\n(?P=indent) ++(?P<plain>.*+(?:\n(?P=indent) .*+)*)",
+        # An assignment inside a line, a JSON member or a parameter of a URL.
+        rf"{_NAME}{_QUOTE} {{0,8}}+(?:=>|[:=]) {{0,8}}+(?=(?:{_QUOTED}|{_WORD}))",
+        # A flag, or a directive of Redis.
+        rf"(?<![\w.-])(?P<name>--[\w.-]{{1,80}}+|requirepass|masterauth) ++(?!-)(?=(?:{_QUOTED}|{_WORD}))",
+        # An environment variable or a Helm parameter in YAML or JSON.
+        rf"{_NAME}{_QUOTE},?(?:\\n|[\s+-]){{0,64}}+{_QUOTE}value{_QUOTE}: {{0,8}}+(?=(?:{_QUOTED}|{_WORD}))",
+        rf"<{_NAME}>(?P<plain>[^<\n]{{1,4096}}+)</",
+    )
+)
+_SHAPES: Final = re.compile(
+    r"""://[^\s/:@"']{0,256}+:(?!\d{1,5}/)(?P<url>[^\s"']{1,256})@(?=[\w\[])"""
+    r"|(?<![\w.-])[\w.-]{1,64}+:(?P<dsn>\S{1,256}?)@(?:tcp|unix)\("
+    r"|hooks\.slack\.com/services/(?P<hook>[\w/]{20,}+)"
+    r"|(?<![\w-])(?P<token>eyJ[\w-]{8,}+\.[\w-]{8,}+\.[\w-]{8,}+"
+    r"|(?:gh[pousr]_|github_pat_|glpat-|xox[abprs]-|[sr]k_(?:live|test)_|sk-(?:ant|proj)-|AIza|hvs\.)[\w-]{16,}+)",
+    re.ASCII,
+)
+_PROSE: Final = re.compile(r"[A-Za-z] [A-Za-z]+: [a-z]+:? [a-z]")
+"""An error such as "failed to get token: connection refused"."""
+
+
+def mask_text(text: str) -> str:
+    """Mask the passwords in a log, a message or a configuration file."""
+    text = mask_credentials(text)
+    parts = []
+    position = 0
+    for start, end in sorted(_password_spans(text)):
+        if start >= position:
+            parts += [text[position:start], CREDENTIAL_MASK]
+        position = max(position, end)
+    return "".join([*parts, text[position:]])
+
+
+def mask_value(value: Any, name: str = "") -> Any:
+    """Mask the passwords in a JSON value. `name` is the field, variable or flag that the value belongs to."""
+    if isinstance(value, dict):
+        label = value.get("name") or value.get("key")
+        names = {"value": label if isinstance(label, str) else name}
+        return {key: mask_value(child, names.get(key, key)) for key, child in value.items()}
+    if isinstance(value, list):
+        flags = ["", *(each if re.fullmatch(r"--?[\w.-]+", str(each)) else "" for each in value)]
+        return [
+            mask_value(each, "" if str(each)[:2] == "--" else flag) for flag, each in zip(flags, value, strict=False)
+        ]
+    if type(value) in (str, int) and _is_password(name, str(value)):
+        return CREDENTIAL_MASK
+    return mask_text(value) if isinstance(value, str) else value
+
+
+def mask_error(body: bytes) -> bytes:
+    """Mask the passwords in the body of an error response."""
+    try:
+        return json.dumps(mask_value(json.loads(body))).encode()
+    except ValueError:  # only JSON is passed on to agents
+        return body
+
+
+def check_masked_write(sent: Any, stored: Any) -> None:
+    """Refuse a manifest or patch that contains the mask, or that could bring a masked value into the open."""
+    text = json.dumps(sent)
+    if CREDENTIAL_MASK in text or base64.b64encode(CREDENTIAL_MASK.encode()).decode() in text:
+        raise Rejected(
+            "masked_value",
+            f"The write contains {CREDENTIAL_MASK}, which would replace the real value. Patch only the fields that "
+            "change. If the mask is inside a text that must change, ask the user for the value.",
+        )
+    reads_values = isinstance(sent, list) and any(each.get("op") in ("copy", "move") for each in sent)
+    if reads_values and mask_value(stored) != stored:
+        raise Rejected("masked_value", "The object has masked values, so a JSON patch cannot copy or move its fields.")
+
+
+def _is_password(name: str, value: str) -> bool:
+    words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|[-. ]", "_", name[-253:]).lower()
+    if not _PASSWORD_NAME.search(words) or _NAMES_A_SECRET.search(words):
+        return False
+    return value != HIDDEN and not _NO_PASSWORD.fullmatch(value.strip())
+
+
+def _password_spans(text: str) -> Iterator[tuple[int, int]]:
+    for found in _SHAPES.finditer(text):
+        assert found.lastgroup is not None
+        if not _NO_PASSWORD.fullmatch(found[found.lastgroup]):
+            yield found.span(found.lastgroup)
+    for pattern in _NAMED_VALUES:
+        for found in pattern.finditer(text):
+            group = "plain" if found["plain"] is not None else "quoted"
+            is_prose = found.start() >= 2 and _PROSE.match(text, found.start() - 2) and "pass" not in found["name"]
+            if _is_password(found["name"], found[group]) and not is_prose:
+                yield found.span(group)
