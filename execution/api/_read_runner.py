@@ -37,6 +37,7 @@ PER_SYSTEM_MAX: Final = 4
 """Reads that hold or wait for one system's permits, so that a burst of reads cannot fill the queue of writes."""
 PURGE_S: Final = 60.0
 DEPTH_MAX: Final = 64
+_ERROR_CODE: Final = re.compile(r"[a-z0-9_.-]{1,64}")
 
 
 class ReadRunner:
@@ -166,7 +167,19 @@ def _success_columns(result: Mapping[str, Any], secrets: Collection[str]) -> dic
         text = _encode_json(value)
     if media:
         text = _encode_json(join_media(value, safe_media(media, secrets)))
+    if value.get("is_error") is True:
+        return {"result": text, "refusal_code": _refusal_code(value)}
     return {"result": text} | ({BASE_VERSION: base_version} if isinstance(base_version, str) else {})
+
+
+def _refusal_code(error: Mapping[str, Any]) -> str:
+    """Return the reason to record for an error result. The system's message can quote data, so it is never used."""
+    code, status = error.get("code"), error.get("status")
+    if isinstance(code, str) and _ERROR_CODE.fullmatch(code):
+        return code
+    if isinstance(status, int) and 300 <= status < 600:
+        return f"http_{status}"
+    return "tool_error"
 
 
 def _failure_columns(error: ReadFailed | Unprepared) -> dict[str, str]:

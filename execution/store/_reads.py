@@ -1,4 +1,6 @@
-"""The record of reads: QUEUED by a gateway, RUNNING in one worker, and then SUCCESS or FAILED.
+"""The record of reads: QUEUED by a gateway, RUNNING in one worker, and then SUCCESS, REFUSED or FAILED.
+
+A refused read has a result, which is the system's error. A failed read has none.
 
 A read has no effect, so it is never retried or deduplicated. One that is unfinished at its deadline has failed, whether
 or not a process lived to record that.
@@ -22,6 +24,8 @@ CONTENT_KEPT_MS: Final = 3_600_000
 ROW_KEPT_MS: Final = 30 * 86_400_000
 PURGE_BATCH: Final = 200
 TIMED_OUT: Final = "read_timeout"
+REFUSED: Final = "REFUSED"
+"""Stored as `REFUSED:CODE`. `error_code` stays empty, because to a gateway it means that there is no result."""
 RECHECK: Final = ("remit", "recheck-diff")
 """The intent and operation of the requests of `_rechecks`, which are not an agent's reads."""
 LOCKS: Final = ("reads",)
@@ -64,6 +68,12 @@ class ReadRecord:
     def is_open(self) -> bool:
         """Whether a worker has yet to finish it."""
         return self.state in _OPEN
+
+    @property
+    def refusal_code(self) -> str | None:
+        """Why the system refused the read, if it did."""
+        state, _, code = self.state.partition(":")
+        return code if state == REFUSED else None
 
     def is_covered_by(self, resources: Collection[str]) -> bool:
         """Whether a token with these read resources could have made this read."""
@@ -157,13 +167,13 @@ def finish(
     result: str,
     error_code: str | None = None,
     base_version: str | None = None,
+    refusal_code: str | None = None,
 ) -> None:
     """Record the outcome, unless the read has already ended."""
     encoded = result.encode()
     state, digest = (State.FAILED, None) if error_code else (State.SUCCESS, hashlib.sha256(encoded).hexdigest())
-    _FINISH.write(
-        conn, (state.value, now_ms, error_code, digest, len(encoded), base_version, result, command_id, now_ms)
-    )
+    stored = f"{REFUSED}:{refusal_code}" if refusal_code else state.value
+    _FINISH.write(conn, (stored, now_ms, error_code, digest, len(encoded), base_version, result, command_id, now_ms))
 
 
 def find(conn: Connection, command_id: str, now_ms: int) -> ReadRecord | None:

@@ -31,14 +31,21 @@ async def find_read(at: Installation, command_id: str) -> dict[str, Any] | None:
     return None if read is None else _read_json(read) | {"result": json.loads(read.result or "null")}
 
 
+def _outcome(read: _reads.ReadRecord) -> str:
+    if read.refusal_code:
+        return f"refused: {read.refusal_code}"
+    return read.error_code or read.state
+
+
 def _read_json(read: _reads.ReadRecord) -> dict[str, Any]:
     arguments = json.loads(read.arguments or "null")
     summary = f"{read.operation} {json.dumps(arguments, ensure_ascii=False)}" if arguments else read.operation
     return {
         "command_id": read.command_id,
         "kind": "read",
-        "state": read.state,
-        "error_code": read.error_code,
+        "state": _reads.REFUSED if read.refusal_code else read.state,
+        "error_code": read.refusal_code or read.error_code,
+        "outcome": _outcome(read),
         "at": format_timestamp(read.created_at_ms),
         "agent": read.principal,
         "token_id": read.token_id,

@@ -39,7 +39,7 @@ def list_reads(
                 one["at"],
                 one["agent"],
                 f"{one['intent']}/{one['place']}",
-                one["error_code"] or one["state"],
+                one["outcome"],
                 one["summary"],
             )
             for one in found
