@@ -7,7 +7,7 @@ from adapters._database.connection import Database
 from adapters._database.reads import SQL_READ
 from adapters._database.reads_schema import SCHEMA_READ
 from adapters._database.settings import Settings
-from adapters._database.setup_check import check
+from adapters._database.setup_doctor import check
 from execution.api._connector import Connector
 
 connector = Connector(

@@ -17,6 +17,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 
 from adapters._database.connection_session import Row, Rows, Session
 from adapters._database.settings import Settings, literal, quoted
+from execution.api.model import Rejected, Unavailable
 
 CONNECTION_DEFAULTS: Final = {"connect_timeout": "10", "application_name": "remit", "tcp_user_timeout": "30000"}
 _IDLE_CONNECTIONS_MAX: Final = 2
@@ -46,11 +47,30 @@ def login_parameters(settings: Settings, *, is_writer: bool) -> dict[str, Any]:
     return {
         **CONNECTION_DEFAULTS,
         **conninfo_to_dict(settings.url),
-        "user": settings.writer if is_writer else settings.reader,
+        "user": (settings.writer if is_writer else settings.reader) + settings.login_suffix,
         "password": password.get() if password else None,
         "client_encoding": "UTF8",
         "prepare_threshold": None,
     }
+
+
+def policy_setting_statements(settings: Settings) -> list[str]:
+    """Return the statements that give row security policies their settings until the transaction ends."""
+    pairs = (each.split("=", 1) for each in settings.policy_settings)
+    return [f"SELECT pg_catalog.set_config({literal(name)}, {_escaped(value)}, true)" for name, value in pairs]
+
+
+def replaced_login(login: str, actual: str) -> str:
+    """Explain a connection that has another role than its login."""
+    return (
+        f'Remit logs in as "{login}", but a pooler connects to the database as "{actual}". '
+        "The limits of Remit's login would not apply."
+    )
+
+
+def _escaped(text: str) -> str:
+    """Return a literal that means the same before and after `standard_conforming_strings` is set."""
+    return "E" + literal(text.replace("\\", "\\\\"))
 
 
 def _text_adapters() -> AdaptersMap:
@@ -75,6 +95,7 @@ class PostgresqlSession(Session):
     """A transaction whose settings are all local to it."""
 
     driver: psycopg.AsyncConnection[Row]
+    _is_on_standby = False
 
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
@@ -110,10 +131,23 @@ class PostgresqlSession(Session):
             statements.append(f"SET LOCAL search_path = {', '.join(map(quoted, self.settings.search_path))}")
         if is_writer:
             statements.append(_DURABLE_COMMIT)
-        await self.driver.execute("; ".join([*statements, "SAVEPOINT remit_start"]))
+        statements += [*policy_setting_statements(self.settings), "SAVEPOINT remit_start"]
+        if not is_writer:
+            statements.append(f"SELECT session_user WHERE session_user <> {_escaped(self.settings.reader)}::name")
+        try:
+            cursor = await self.driver.execute("; ".join(statements))
+        except psycopg.errors.FeatureNotSupported:  # READ WRITE during recovery
+            self._is_on_standby = True
+            raise Unavailable(message="The server is a read-only standby, as during a failover.") from None
+        while cursor.nextset():
+            pass
+        if not is_writer and (other := await cursor.fetchone()):
+            raise Rejected("login_replaced", replaced_login(self.settings.reader, other[0]))
 
     async def end(self) -> bool:
         """Roll back whatever is not committed, and return whether the connection can be used again."""
+        if self._is_on_standby:  # a new connection may reach the new primary
+            return False
         try:
             if self.driver.info.transaction_status in (TransactionStatus.INTRANS, TransactionStatus.INERROR):
                 async with asyncio.timeout(_ROLLBACK_TIMEOUT_S):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Final, Self
 
@@ -13,6 +14,8 @@ from execution.api.model import Secret
 
 SQLITE_SCHEMA: Final = "main"
 MARKER_TABLE: Final = "remit_writes"
+POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
+"""PostgreSQL's own settings, such as `role`, have no dot."""
 
 
 class Settings(BaseModel):
@@ -26,12 +29,18 @@ class Settings(BaseModel):
     reader_password: Secret | None = None
     writer: str = Field(default="", description="The login for approved writes.")
     writer_password: Secret | None = None
+    login_suffix: str = Field(default="", description="What a pooler needs after each login's name, such as .PROJECT.")
     marker_schema: str = Field(default="remit", description="The PostgreSQL schema that holds the marker table.")
     search_path: tuple[str, ...] = Field(
         default=(), description="The schemas in which unqualified names are looked up."
     )
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
+    all_rows: bool = Field(default=False, description="Setup adds row security policies for the two logins.")
+    policy_settings: tuple[str, ...] = Field(default=(), description="Each is NAME=VALUE, for row security policies.")
+    confirmed_publications: tuple[str, ...] = Field(
+        default=(), description="Publications of all tables whose subscribers have the marker table."
+    )
     read_rows_max: int = Field(default=1000, ge=1, le=100_000)
     read_timeout_s: float = Field(default=15.0, gt=0, le=40)
     write_timeout_s: float = Field(default=45.0, gt=0, le=120)
@@ -45,6 +54,8 @@ class Settings(BaseModel):
             raise ValueError("path must be absolute")
         if self.url and not (self.reader and self.writer):
             raise ValueError("set reader and writer to the names of two logins")
+        if not all(map(POLICY_SETTING.fullmatch, self.policy_settings)):
+            raise ValueError("each of policy_settings must be NAME=VALUE, with a dot in NAME, as in app.tenant=7")
         try:
             parameters = conninfo_to_dict(self.url)
         except psycopg.Error:

@@ -5,18 +5,24 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import psycopg
 
-from adapters._database import setup_sql
-from adapters._database.connection_postgresql import CONNECTION_DEFAULTS, login_parameters
-from adapters._database.settings import MARKER_TABLE, Settings, quoted
+from adapters._database import setup_logins, setup_sql
+from adapters._database.connection_postgresql import CONNECTION_DEFAULTS
+from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.setup_check import READER_RIGHTS, name_list, reader_problem
+from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
+from adapters._database.setup_exposure import EXPOSURES, exposure_warnings
 from adapters._database.setup_leave_out import all_names, with_leave_out
+from adapters._database.setup_needs import Needs
+from adapters._database.setup_replication import PUBLICATIONS, replication_warning
+from adapters._database.setup_row_security import SECURED_TABLES, RowSecurity, with_row_choices
 from adapters._database.setup_survey import Relation, definer_functions, postgresql_relations, sqlite_relations
 from adapters._database.setup_url import SetupError, stored_url
 from execution.api.model import Secret
@@ -27,6 +33,13 @@ _ASK_ADMINISTRATOR: Final = (
     "Use the login that owns the tables, or add --print-sql and give the SQL to an administrator."
 )
 _LOCK_TIMEOUT_S: Final = 10
+_POLICY_LOCK_TIMEOUT_S: Final = 1
+"""A change of policy waits for an exclusive lock, and the application's queries wait behind it."""
+_FIXES: Final = {
+    "42501": _ASK_ADMINISTRATOR,
+    "55P03": "A table is in use by a long transaction. Try again later.",
+    "25006": "Use the URL of the primary server.",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,6 +51,9 @@ class Request:
         marker_schema: The schema for a first run. Logins belong to the whole server, so it must be unique there.
         logins: The reader and the writer with their passwords, if they exist already.
         is_for_administrator: Someone with more rights will run the SQL.
+        all_rows: Whether to add row security policies for the logins. None keeps the saved choice.
+        policy_settings: Each is NAME=VALUE.
+        are_subscribers_ready: The subscribers of logical replication have the marker table.
     """
 
     saved: Settings | None
@@ -48,17 +64,30 @@ class Request:
     include: Sequence[str] = ()
     logins: Sequence[tuple[str, str | None]] = ()
     is_for_administrator: bool = False
+    all_rows: bool | None = None
+    policy_settings: Sequence[str] = ()
+    are_subscribers_ready: bool = False
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The settings to save and the SQL to run. `run` raises SetupError, and `take_back` reverses a first run."""
+    """The settings to save and the SQL to run. `run` raises SetupError, and `take_back` reverses a first run.
+
+    Attributes:
+        revised: Returns the plan for another request, on the same connection.
+        offers_row_choice: Row security filters tables, and the operator has not said what to do about it.
+        replication_warning: What subscribers must run first, unless the operator has confirmed that.
+    """
 
     settings: Settings
     statements: list[str]
     notes: list[str]
     run: Callable[[], None] = field(repr=False)
     take_back: Callable[[], None] = field(repr=False)
+    revised: Callable[[Request], Plan] = field(repr=False)
+    creates_marker: bool
+    offers_row_choice: bool = False
+    replication_warning: str = ""
 
 
 @contextmanager
@@ -77,13 +106,16 @@ def planned(target: Path | Mapping[str, str], request: Request) -> Iterator[Plan
         fix = "It must be a SQLite database that this user can write. Nothing was changed."
         raise SetupError("setup_failed", f"Cannot use {target}: {error}.", fix) from None
     except psycopg.Error as error:
-        fix = f"Nothing was changed. {_ASK_ADMINISTRATOR if error.sqlstate == '42501' else ''}".strip()
-        raise SetupError("setup_failed", f"PostgreSQL refused the setup: {_reason(error)}.", fix) from None
+        fix = f"Nothing was changed. {_FIXES.get(error.sqlstate or '', '')}".strip()
+        raise SetupError("setup_failed", f"PostgreSQL refused the setup: {setup_logins.reason(error)}.", fix) from None
 
 
 def _sqlite_plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     if request.logins:
         raise SetupError("usage", "SQLite has no logins.", "Remove --reader and --writer.")
+    if request.all_rows or request.policy_settings or request.are_subscribers_ready:
+        fix = "Remove --all-rows, --setting and --subscribers-have."
+        raise SetupError("usage", "SQLite has neither row security nor replication.", fix)
     relations = sqlite_relations(file)
     has_marker = any(each.name == MARKER_TABLE for each in relations)
     if request.saved and request.saved.path != str(path) and not has_marker:
@@ -102,7 +134,9 @@ def _sqlite_plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan
             file.executescript(";".join(["BEGIN IMMEDIATE", *script, "COMMIT"]))
 
     removal = setup_sql.removal_statements(settings)
-    return Plan(settings, statements, notes, lambda: run_all(statements), lambda: run_all(removal))
+    revised = partial(_sqlite_plan, file, path)
+    run = partial(run_all, statements)
+    return Plan(settings, statements, notes, run, partial(run_all, removal), revised, creates_marker=not has_marker)
 
 
 def _connect_as_owner(target: Mapping[str, str], request: Request) -> psycopg.Connection[Any]:
@@ -116,7 +150,9 @@ def _connect_as_owner(target: Mapping[str, str], request: Request) -> psycopg.Co
         if needs_password and (password := request.ask_password(target.get("user", "the owner"))):
             return _connect_as_owner({**target, "password": password}, request)
         fix = "Set PGPASSWORD." if needs_password else "Check the URL and the password."
-        raise SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {_reason(error)}.", fix) from None
+        raise SetupError(
+            "cannot_connect", f"Cannot connect to PostgreSQL: {setup_logins.reason(error)}.", fix
+        ) from None
 
 
 def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Plan:
@@ -126,41 +162,113 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
     if request.saved and request.saved.url != settings.url and not has_marker:
         raise _other_database(request.saved)
     settings = with_leave_out(settings, relations, request.leave_out, request.include)
+    settings = with_row_choices(settings, request.all_rows, request.policy_settings)
+    publications = tuple(name for (name,) in owner.execute(PUBLICATIONS))
+    if request.are_subscribers_ready:
+        settings = settings.model_copy(update={"confirmed_publications": publications})
     is_own = setup_sql.has_own_logins(settings)
     _refuse_journal(settings, relations)
-    statements = _login_statements(owner, settings) if is_own else []
+    logins, login_notes = _planned_logins(owner, settings, request)
+    statements = []
     offered = relations
     if not is_own:
-        _check_logins(settings)
+        setup_logins.check_logins(settings)
         readable = _check_reader(owner, settings, relations)
         offered = [each for each in relations if (each.schema, each.name) in readable]
-    if not has_marker or statements:
+    _require_tables(owner, settings, relations, offered)
+    if not has_marker or logins:
         statements += setup_sql.marker_statements(settings)
     if is_own:
         statements += setup_sql.grant_statements(settings, relations)
-    notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations)
+    grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
+    statements += [*grants, *policies]
+    notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations) + access_notes + login_notes
     if functions := definer_functions(owner, "public" if is_own else settings.reader):
         notes.append(
             f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
             "Revoke EXECUTE on any that returns secrets or acts outside the database."
         )
 
-    def run() -> None:
+    return Plan(
+        settings,
+        [*logins, *statements],
+        notes,
+        run=partial(_run, owner, settings, relations, logins, statements, changes_policies=bool(policies)),
+        take_back=partial(_take_back, owner, settings),
+        revised=partial(_postgresql_plan, owner, target),
+        creates_marker=not has_marker,
+        offers_row_choice=offers_row_choice,
+        replication_warning=replication_warning(settings, publications),
+    )
+
+
+def _run(
+    owner: psycopg.Connection[Any],
+    settings: Settings,
+    relations: Sequence[Relation],
+    logins: Sequence[str],
+    statements: Sequence[str],
+    *,
+    changes_policies: bool,
+) -> None:
+    """Run the plan in one transaction, and again with plain passwords if the server refuses their hashes."""
+    timeout_s = _POLICY_LOCK_TIMEOUT_S if changes_policies else _LOCK_TIMEOUT_S
+
+    def commit(first: Sequence[str]) -> None:
         with owner.transaction():
-            owner.execute("; ".join([f"SET LOCAL lock_timeout = '{_LOCK_TIMEOUT_S}s'", *statements]).encode())
+            owner.execute("; ".join([f"SET LOCAL lock_timeout = '{timeout_s}s'", *first, *statements]).encode())
             _check_reader(owner, settings, relations)
-        _check_logins(settings)
 
-    def take_back() -> None:
-        removal = "; ".join(setup_sql.removal_statements(settings))
-        try:
-            if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
-                owner.execute(removal.encode())
-        except psycopg.Error as error:
-            problem = f"Setup failed, and its logins and marker table may remain: {_reason(error)}."
-            raise SetupError("setup_unfinished", problem, f"To remove them, run: {removal};") from None
+    try:
+        commit(logins)
+    except psycopg.Error as error:
+        if not setup_logins.refuses_hashed_password(error):
+            raise
+        setup_logins.require_tls(owner)
+        commit(setup_logins.login_statements(owner, settings, is_hashed=False))
+    setup_logins.check_logins(settings)
 
-    return Plan(settings, statements, notes, run, take_back)
+
+def _take_back(owner: psycopg.Connection[Any], settings: Settings) -> None:
+    removal = "; ".join(setup_sql.removal_statements(settings))
+    try:
+        if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
+            owner.execute(removal.encode())
+    except psycopg.Error as error:
+        problem = f"Setup failed, and its logins and marker table may remain: {setup_logins.reason(error)}."
+        raise SetupError("setup_unfinished", problem, f"To remove them, run: {removal};") from None
+
+
+def _planned_logins(
+    owner: psycopg.Connection[Any], settings: Settings, request: Request
+) -> tuple[list[str], list[str]]:
+    """Return the statements that create Remit's own logins, and notes on them."""
+    if not setup_sql.has_own_logins(settings):
+        return [], []
+    is_plain = request.is_for_administrator and setup_logins.needs_plain_passwords(owner)
+    statements = setup_logins.login_statements(owner, settings, is_hashed=not is_plain)
+    if statements and not request.is_for_administrator:
+        setup_logins.require_createrole(owner)
+    if statements and is_plain:
+        return statements, ["Neon accepts no hashed passwords, so this SQL contains the passwords. Keep it secret."]
+    return statements, []
+
+
+def _planned_access(
+    owner: psycopg.Connection[Any], settings: Settings, offered: Sequence[Relation], request: Request
+) -> tuple[list[str], list[str], list[str], bool]:
+    """Return the grants beyond the tables, the policies, notes on both, and whether row security needs a choice."""
+    tables = {(each.schema, each.name) for each in _shown(settings, offered) if each.is_grantable}
+    is_administrator = request.is_for_administrator
+    with psycopg.RawCursor(owner) as cursor:
+        ((dependencies,),) = cursor.execute(DEPENDENCIES, [settings.reader, settings.writer]).fetchall()
+        ((secured,),) = cursor.execute(SECURED_TABLES, [settings.reader, settings.marker_schema]).fetchall()
+        exposures = cursor.execute(EXPOSURES, [settings.reader]).fetchall()
+    is_own = setup_sql.has_own_logins(settings)
+    needs = Needs(Dependencies(dependencies), settings, tables, is_granting=is_own, is_administrator=is_administrator)
+    rows = RowSecurity(secured, settings, tables, needs.trigger_tables(), is_administrator=is_administrator)
+    notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas()) + rows.notes()
+    return needs.grant_statements(), rows.statements(), notes, rows.has_offer
 
 
 def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Settings:
@@ -169,7 +277,8 @@ def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, st
     url = stored_url({key: resolved[key] for key in _RESOLVED_PARAMETERS if key in resolved} | dict(target))
     saved = request.saved
     marker_schema = saved.marker_schema if saved else request.marker_schema
-    names = [login for login, _ in request.logins] or setup_sql.own_logins(marker_schema)
+    suffix = setup_logins.login_suffix(owner)
+    names = [login.removesuffix(suffix) for login, _ in request.logins] or setup_sql.own_logins(marker_schema)
     if saved and request.logins and names != [saved.reader, saved.writer]:
         raise SetupError("exists", "This name already has other logins.", "Unwrap it first, or choose another name.")
     if request.logins:
@@ -184,6 +293,7 @@ def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, st
     search_path = search_path or list(saved.search_path if saved else ())
     values = {
         "url": url,
+        "login_suffix": suffix,
         "marker_schema": marker_schema,
         "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
         "reader": names[0],
@@ -192,48 +302,6 @@ def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, st
         "writer_password": passwords[1],
     }
     return Settings(**(dict(saved) if saved else {}) | values)
-
-
-def _login_statements(owner: psycopg.Connection[Any], settings: Settings) -> list[str]:
-    """Create the logins that are missing, and set the password of one that does not accept ours."""
-    statements = []
-    for is_writer in (False, True):
-        parameters = login_parameters(settings, is_writer=is_writer)
-        login = parameters["user"]
-        exists = owner.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [login]).fetchone() is not None
-        if not exists or _login_error(parameters):
-            hashed = owner.pgconn.encrypt_password(parameters["password"].encode(), login.encode(), b"scram-sha-256")
-            statements.append(setup_sql.login_statement(login, hashed.decode(), exists=exists))
-    if (
-        statements
-        and not owner.execute("SELECT 1 WHERE has_database_privilege('public', current_database(), 'CONNECT')").rowcount
-    ):
-        logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
-        database = owner.execute("SELECT current_database()").fetchall()[0][0]  # a pooler may use another name
-        statements.append(f"GRANT CONNECT ON DATABASE {quoted(database)} TO {logins}")
-    return statements
-
-
-def _check_logins(settings: Settings) -> None:
-    for is_writer in (False, True):
-        parameters = login_parameters(settings, is_writer=is_writer)
-        if reason := _login_error(parameters):
-            fix = "Check its name and password."
-            if setup_sql.has_own_logins(settings):
-                fix = (
-                    "The server must accept new logins with a password. Connect through host=localhost instead of a "
-                    "socket, or past the pooler, or name existing logins with --reader and --writer."
-                )
-            raise SetupError("login_refused", f'"{parameters["user"]}" cannot log in: {reason}.', fix)
-
-
-def _login_error(parameters: Mapping[str, Any]) -> str:
-    try:
-        with psycopg.connect(**parameters) as connection:
-            connection.execute("SELECT 1")  # a pooler connects to the server only now
-    except psycopg.Error as error:
-        return _reason(error)
-    return ""
 
 
 def _check_reader(
@@ -274,33 +342,38 @@ def _describe_leave_out(settings: Settings, relations: Sequence[Relation]) -> li
     return notes
 
 
+def _shown(settings: Settings, relations: Sequence[Relation]) -> list[Relation]:
+    return [each for each in relations if each.is_offered and not settings.hides(each.schema, each.name)]
+
+
+def _require_tables(
+    owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation], offered: Sequence[Relation]
+) -> None:
+    """Raise SetupError with the missing grants if there are tables, but agents would get none of them."""
+    shown = _shown(settings, relations)
+    if not shown or any(each.is_grantable for each in _shown(settings, offered)):
+        return
+    if setup_sql.has_own_logins(settings):
+        membership = setup_logins.membership_advice(owner, [each.label for each in shown])
+        problem = "This login cannot grant rights on any table."
+        raise SetupError("no_tables", problem, f"{_ASK_ADMINISTRATOR} {membership}".strip())
+    grants = " ".join(f"{statement};" for statement in setup_sql.grant_statements(settings, relations))
+    problem = f'"{settings.reader}" cannot read any table, and Remit does not change the rights of existing logins.'
+    raise SetupError("no_tables", problem, f"As the tables' owner, run: {grants}")
+
+
 def _describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[str]:
     """Say what agents get. Raises SetupError if that is nothing."""
-    shown = [each for each in relations if each.is_offered and not settings.hides(each.schema, each.name)]
+    shown = _shown(settings, relations)
     usable = [each for each in shown if each.is_grantable]
     if not usable:
-        problem = "This login cannot grant rights on any table." if shown else "There are no tables for agents to use."
-        raise SetupError("no_tables", problem, _ASK_ADMINISTRATOR if shown else "Check the database and the grants.")
+        raise SetupError("no_tables", "There are no tables for agents to use.", "Check the database and the grants.")
     notes = [f"Agents can read {len(usable)} table{'s' * (len(usable) != 1)} without approval. Changes need approval."]
     if others := [each.label for each in shown if not each.is_grantable]:
         notes.append(f"This login cannot grant rights on {name_list(others)}. To add those, use --print-sql.")
-    if secured := [each for each in usable if each.has_row_security]:
-        notes.append(
-            f"Row security may hide rows of {name_list(each.label for each in secured)} from agents. To show all, run "
-            f"CREATE POLICY remit ON {quoted(secured[0].schema, secured[0].name)} "
-            f"TO {quoted(settings.reader)}, {quoted(settings.writer)} USING (true);"
-        )
     return notes
 
 
 def _other_database(saved: Settings) -> SetupError:
     problem = f"This name already stands for the {saved.describe()}."
     return SetupError("exists", problem, "Unwrap it first, or choose another name.")
-
-
-def _reason(error: psycopg.Error) -> str:
-    """Return the first line, without libpq's repetition of the address."""
-    with suppress(IndexError):
-        line = error.diag.message_primary or str(error).splitlines()[0]
-        return " ".join(line.rpartition("FATAL:")[2].removeprefix("connection failed:").split()).rstrip(".")
-    return type(error).__name__

@@ -22,7 +22,7 @@ def has_own_logins(settings: Settings) -> bool:
 
 
 def login_statement(login: str, verifier: str, *, exists: bool = False) -> str:
-    """Create a login. `verifier` is the password's SCRAM hash, so the password reaches no server log."""
+    """Create a login. `verifier` is the password's SCRAM hash where the server accepts one, to keep it out of logs."""
     return f"{'ALTER' if exists else 'CREATE'} ROLE {quoted(login)} LOGIN PASSWORD {literal(verifier)}"
 
 
@@ -51,8 +51,8 @@ def marker_statements(settings: Settings) -> list[str]:
 def grant_statements(settings: Settings, relations: Sequence[Relation]) -> list[str]:
     """Give the logins their rights on the user's tables. Running it again applies a changed `leave_out`.
 
-    The writer can read left-out columns, because an undo must restore whole rows. It can also use the left-out tables
-    that triggers need, such as an audit log.
+    The writer can read left-out columns, because an undo must restore whole rows. `setup_needs` adds what triggers
+    need, such as a left-out audit log.
     """
     statements = []
     for schema, members in groupby(relations, lambda relation: relation.schema):
@@ -80,20 +80,15 @@ def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -
     all_tables = f"ALL TABLES IN SCHEMA {quoted(schema)}" if is_whole_schema else _names(tables)
     all_sequences = f"ALL SEQUENCES IN SCHEMA {quoted(schema)}" if is_whole_schema else f"SEQUENCE {_names(sequences)}"
     hidden = [table for table in tables if settings.hides(schema, table.name)]
-    for_triggers = [table for table in hidden if table.is_used_by_trigger]
     statements = []
     if not settings.hides(schema):
         statements.append(f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {reader}, {writer}")
         if tables:
             statements += [f"GRANT SELECT ON {all_tables} TO {reader}", f"GRANT {_WRITES} ON {all_tables} TO {writer}"]
-    elif for_triggers:
-        statements.append(f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {writer}")
     if sequences and statements:
         statements.append(f"GRANT USAGE ON {all_sequences} TO {writer}")
     if hidden:
         statements.append(f"REVOKE ALL ON {all_tables if hidden == tables else _names(hidden)} FROM {reader}, {writer}")
-    if for_triggers:
-        statements.append(f"GRANT {_WRITES} ON {_names(for_triggers)} TO {writer}")
     for table in tables:
         if not settings.hides(schema, table.name):
             statements += _column_grants(settings, table)
@@ -119,9 +114,19 @@ def removal_statements(settings: Settings) -> list[str]:
     statements.append(f"DROP SCHEMA IF EXISTS {quoted(settings.marker_schema)}")
     if has_own_logins(settings):
         logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
-        # Without superuser rights, DROP OWNED needs membership in the roles.
-        statements += [f"GRANT {logins} TO CURRENT_USER", f"DROP OWNED BY {logins}", f"DROP ROLE {logins}"]
+        # Without superuser rights, DROP OWNED needs membership in the roles. It drops their policies too.
+        # The grantee is named, because the keyword CURRENT_USER there crashes Supabase's supautils before 3.2.3.
+        membership = _block(f"EXECUTE {literal(f'GRANT {logins} TO ')} || quote_ident(current_user)")
+        statements += [membership, f"DROP OWNED BY {logins}", f"DROP ROLE {logins}"]
+    elif settings.all_rows:
+        policies = f"SELECT polrelid::regclass FROM pg_policy WHERE polname = {literal(settings.marker_schema)}"  # noqa: S608
+        drop = f"EXECUTE {literal(f'DROP POLICY {quoted(settings.marker_schema)} ON ')} || t"
+        statements.append(_block(f"DECLARE t regclass; BEGIN FOR t IN {policies} LOOP {drop}; END LOOP; END"))
     return statements
+
+
+def _block(statement: str) -> str:
+    return f"DO $remit$ BEGIN {statement}; END $remit$"
 
 
 def _names(relations: Sequence[Relation]) -> str:

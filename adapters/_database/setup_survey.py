@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sqlite3
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -38,9 +37,6 @@ SELECT DISTINCT n.nspname || '.' || p.proname FROM pg_proc p JOIN pg_namespace n
 WHERE p.prosecdef AND p.prokind = 'f' AND p.prorettype NOT IN ('trigger'::regtype, 'event_trigger'::regtype)
   AND {USER_SCHEMAS} AND has_function_privilege(%s::name, p.oid, 'EXECUTE') ORDER BY 1
 """  # noqa: S608 - only a constant is inserted
-_TRIGGER_CODE: Final = """
-SELECT prosrc FROM pg_proc WHERE NOT prosecdef AND oid IN (SELECT tgfoid FROM pg_trigger WHERE NOT tgisinternal)
-"""
 SQLITE_TABLES: Final = r"""
 SELECT name, type = 'table' AND rootpage = 0 FROM sqlite_master
 WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY type, name
@@ -53,7 +49,6 @@ class Relation:
     """A table, view or sequence.
 
     Attributes:
-        is_used_by_trigger: A trigger that runs with its caller's rights mentions its name.
         parents: The tables of which it is a partition or a child.
         sources: The columns that a view reads, each as schema, table and column.
     """
@@ -64,7 +59,6 @@ class Relation:
     has_row_security: bool = False
     is_grantable: bool = True
     is_of_extension: bool = False
-    is_used_by_trigger: bool = False
     columns: tuple[str, ...] = ()
     parents: tuple[tuple[str, str], ...] = ()
     sources: tuple[tuple[str, str, str], ...] = ()
@@ -88,11 +82,9 @@ class Relation:
 def postgresql_relations(connection: psycopg.Connection[Any], *, is_administrator: bool = False) -> list[Relation]:
     """List the relations outside PostgreSQL's own schemas. An administrator can grant rights on all of them."""
     relations = []
-    words = {word for (code,) in connection.execute(_TRIGGER_CODE) for word in re.findall(r"\w+", code.lower())}
     for *head, columns, parents, sources in connection.execute(_RELATIONS):
         relation = replace(Relation(*head), columns=tuple(columns))
         relation = replace(relation, parents=tuple(map(tuple, parents)), sources=tuple(map(tuple, sources)))
-        relation = replace(relation, is_used_by_trigger=relation.name.lower() in words)
         relations.append(replace(relation, is_grantable=True) if is_administrator else relation)
     return relations
 

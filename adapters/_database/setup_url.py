@@ -29,8 +29,18 @@ _FOREIGN_PARAMETERS: Final = {
     "currentSchema": "search_path",
     "ApplicationName": "application_name",
     "connectTimeout": "connect_timeout",
+    "channelBinding": "channel_binding",
+    **dict.fromkeys(("workaround", "uselibpqcompat", "statement_cache_size", "socket_timeout")),
     **dict.fromkeys(("pgbouncer", "connection_limit", "pool_timeout", "pool", "supa", "prepareThreshold")),
 }
+# Other drivers' words for TLS, with libpq's mode for each.
+_SSL_MODES: Final = {
+    ("sslmode", "no-verify"): "require",
+    ("sslaccept", "accept_invalid_certs"): "require",
+    ("sslaccept", "strict"): "verify-full",
+}
+# Dashboards print these in place of the password: [YOUR-PASSWORD], {your_password}, <password> or asterisks.
+_PASSWORD_PLACEHOLDER: Final = re.compile(r"[\[{<](your|db)?[-_ ]?password[\]}>]|\*{4,}", re.IGNORECASE)
 _FILE_PARAMETERS: Final = ("sslrootcert", "sslcert", "sslkey", "sslcrl", "sslcrldir")
 _OWNER_PARAMETERS: Final = ("user", "password", "passfile", "sslpassword", "service", "search_path")
 
@@ -47,7 +57,7 @@ class SetupError(Exception):
 
 def parse_target(text: str) -> Path | dict[str, str]:
     """Return a SQLite file's absolute path, or libpq's parameters and an optional `search_path`."""
-    text = re.sub(r"^(\w+_URL=)?(['\"]?)(jdbc:)?(.*)\2$", r"\4", text.strip(), flags=re.DOTALL)
+    text = re.sub(r"^(\w+_URL\w*=|psql\s+)?(['\"]?)(jdbc:)?(.*)\2$", r"\4", text.strip(), flags=re.DOTALL)
     if text and os.path.isfile(os.path.expanduser(text)):
         return _sqlite_path(text)
     match = re.match(r"([a-zA-Z][a-zA-Z0-9]+)(\+\w+)?:(.*)", text, re.DOTALL)
@@ -95,7 +105,14 @@ def _postgresql_parameters(rest: str) -> dict[str, str]:
     given = {"user": unquote(user), "password": unquote(password)}
     for pair in filter(None, "".join(query).split("&")):
         key, _, value = map(unquote, pair.partition("="))
-        if key == "ssl":
+        if key in ("socketFactory", "cloudSqlInstance"):
+            problem = "This URL is for Cloud SQL's Java connector."
+            raise SetupError("invalid_url", problem, "Start the Cloud SQL Auth Proxy, and use its local address.")
+        if (key, value) in _SSL_MODES:
+            given["sslmode"] = _SSL_MODES[key, value]
+        elif key == "unix_sock":  # Cloud SQL's examples name the socket's file, and libpq takes its folder
+            given["host"] = value.partition("/.s.PGSQL.")[0]
+        elif key == "ssl":
             given.setdefault("sslmode", "prefer" if value.lower() in ("false", "0") else "require")
         elif name := _FOREIGN_PARAMETERS.get(key, key):
             given[name] = value
@@ -113,6 +130,8 @@ def _checked(conninfo: str, given: Mapping[str, str]) -> dict[str, str]:
     except (psycopg.Error, UnicodeError):
         raise invalid from None
     parameters |= {key: value for key, value in given.items() if value}
+    if _PASSWORD_PLACEHOLDER.fullmatch(parameters.get("password", "")):
+        del parameters["password"]
     if not re.fullmatch(r"[0-9,]*", parameters.get("port", "")):
         raise invalid
     for key in _FILE_PARAMETERS:

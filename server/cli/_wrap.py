@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from server.wrapping._source import ToolSource
 
 _CONNECTOR_OPTIONS: Final = {
-    "database": ("leave_out", "include", "reader", "writer", "print_sql"),
+    "database": ("leave_out", "include", "reader", "writer", "print_sql", "all_rows", "setting", "subscribers_have"),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }
 Words = list[str] | None
@@ -89,6 +89,21 @@ _WriterOption = Annotated[
 ]
 _PrintSqlOption = Annotated[
     bool, typer.Option("--print-sql", help="With --database: print the setup's SQL for an administrator to run.")
+]
+_AllRowsOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--all-rows/--no-all-rows",
+        help="With --database: add or drop policies that lift row security for Remit. --yes does not imply this.",
+    ),
+]
+_SettingOption = Annotated[
+    Words,
+    typer.Option(metavar="NAME=VALUE", help="With --database: a setting that row security policies read. Repeatable."),
+]
+_SubscribersHaveOption = Annotated[
+    str | None,
+    typer.Option(metavar="SCHEMA", help="With --database: confirm that logical replicas have Remit's marker table."),
 ]
 _KubernetesOption = Annotated[
     bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
@@ -180,6 +195,9 @@ def wrap(
     context: _ContextOption = None,
     namespace: _NamespaceOption = None,
     cluster_wide: _ClusterWideOption = None,
+    all_rows: _AllRowsOption = None,
+    setting: _SettingOption = None,
+    subscribers_have: _SubscribersHaveOption = None,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -254,6 +272,9 @@ def _wrap_database(given: SimpleNamespace) -> None:
         reader=given.reader,
         writer=given.writer,
         print_sql=given.print_sql,
+        all_rows=given.all_rows,
+        policy_settings=given.setting or (),
+        subscribers_have=given.subscribers_have,
     )
     name = _connector_name(given, "database")
     wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)

@@ -8,16 +8,19 @@ import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from adapters._database import setup, setup_sql
 from adapters._database.settings import Settings
+from adapters._database.setup_replication import how_to_confirm
 from adapters._database.setup_url import SetupError, parse_target
 from execution.api.model import Secret
 from server.authoring.workspace import usage_error
+from server.cli._questions import confirm
 from server.cli._wrap_connector import confirm_setup, save_connector, saved_settings
+from server.cli._wrap_overview import say
 from server.cli.options import with_home
 from server.cli.output import Output
 from server.configuration.loader import Config, ConfigError, load_config
@@ -28,7 +31,18 @@ from server.wrapping._source import required_variable
 
 CONNECTOR: Final = "database"
 _PASSWORDS: Final = ("reader_password", "writer_password")
-_SAVED_KEYS: Final = ("url", "path", "reader", "writer", "marker_schema", "search_path", "leave_out", "include")
+_SAVED_KEYS: Final = (
+    *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
+    *("leave_out", "include"),
+    *("all_rows", "policy_settings", "confirmed_publications"),
+)
+_ROW_CHOICES: Final = """
+Run it?
+  y           Run it. The existing policies decide which rows agents get.
+  all         Run it with --all-rows.
+  NAME=VALUE  Run it with --setting NAME=VALUE.
+  n           Change nothing.
+[Y/all/NAME=VALUE/n]: """
 _SUFFIX_CHARS: Final = 6
 
 
@@ -42,6 +56,9 @@ class DatabaseOptions:
     reader: str | None
     writer: str | None
     print_sql: bool
+    all_rows: bool | None = None
+    policy_settings: Sequence[str] = ()
+    subscribers_have: str | None = None
 
 
 def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
@@ -55,19 +72,23 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
         target = parse_target(saved.path if saved and options.target is None else options.target or "")
         request = setup.Request(
             saved=saved,
-            marker_schema=f"remit_{name}_{UlidGenerator().new('id')[-_SUFFIX_CHARS:].lower()}",
+            marker_schema=_marker_schema(name, saved, options.subscribers_have),
             new_password=new_secret,
             ask_password=_ask_password,
             leave_out=options.leave_out,
             include=options.include,
             logins=_existing_logins(options),
             is_for_administrator=options.print_sql,
+            all_rows=options.all_rows,
+            policy_settings=options.policy_settings,
+            are_subscribers_ready=options.subscribers_have is not None,
         )
-        with setup.planned(target, request) as plan:
+        with setup.planned(target, request) as first_plan:
+            plan, request = _with_subscribers_ready(first_plan, request, may_ask=not (yes or options.print_sql))
             if options.print_sql:
                 _print_sql(name, plan, saved, home, output)
             else:
-                _run(name, plan, saved, home, output, yes=yes)
+                _run(name, _confirmed(plan, request, yes=yes), saved, home, output, yes=yes)
     except SetupError as error:
         exit_code = ExitCode.USAGE if error.code in ("usage", "invalid_url") else ExitCode.FAILED
         raise CommandFailed(error.code, error.message, error.fix, exit_code) from None
@@ -83,14 +104,72 @@ def removal_sql(config: Config, name: str) -> list[str]:
     return lines
 
 
-def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
-    shown = [re.sub(r"PASSWORD '[^']*'$", "PASSWORD '<generated>'", statement) for statement in plan.statements]
+def _marker_schema(name: str, saved: Settings | None, on_subscribers: str | None) -> str:
+    """Return a new name for the marker's schema, or the one that an earlier attempt printed for subscribers."""
+    if on_subscribers is None:
+        return f"remit_{name}_{UlidGenerator().new('id')[-_SUFFIX_CHARS:].lower()}"
+    expected = re.escape(saved.marker_schema) if saved else f"remit_{name}_[a-z0-9]{{{_SUFFIX_CHARS}}}"
+    if not re.fullmatch(expected, on_subscribers):
+        problem = f'"{on_subscribers}" is not the schema of the marker table of "{name}".'
+        raise usage_error(problem, "Run this without --subscribers-have to get the SQL for the subscribers.")
+    return on_subscribers
+
+
+def _with_subscribers_ready(
+    plan: setup.Plan, request: setup.Request, *, may_ask: bool
+) -> tuple[setup.Plan, setup.Request]:
+    """Create no marker table that would stop logical replication. --yes cannot know that subscribers are ready."""
+    warning = plan.replication_warning
+    if not warning:
+        return plan, request
+    if may_ask:
+        say(warning)
+        if confirm("Do all subscribers have that table now?", default=False):
+            request = replace(request, are_subscribers_ready=True)
+            return plan.revised(request), request
+    if plan.creates_marker:
+        raise SetupError("marker_published", warning, f"Nothing was changed. {how_to_confirm(plan.settings)}")
+    return replace(plan, notes=[*plan.notes, f"{warning} {how_to_confirm(plan.settings)}"]), request
+
+
+def _confirmed(plan: setup.Plan, request: setup.Request, *, yes: bool) -> setup.Plan:
+    """Show the plan, ask the one question, and return the plan that the operator chose."""
+    shown = _without_passwords(plan.statements)
     heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
     lines = [heading, *(f"  {statement};" for statement in shown), "", *plan.notes]
-    confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
+    if yes or not plan.offers_row_choice or request.all_rows is not None:
+        confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
+        return plan
+    say("\n".join(lines))
+    answer = _ask_row_choice()
+    if answer.lower() in ("", "y", "yes"):
+        return plan
+    if answer.lower() in ("a", "all"):
+        chosen = plan.revised(replace(request, all_rows=True))
+    elif "=" in answer:
+        chosen = plan.revised(replace(request, policy_settings=[answer]))
+    else:
+        raise CommandFailed("not_confirmed", "Nothing was written.", "Answer y, or add --yes.")
+    say("\n".join(note for note in chosen.notes if note not in plan.notes))
+    return chosen
+
+
+def _ask_row_choice() -> str:
+    """Without input, the answer is no."""
+    print(_ROW_CHOICES, end="", file=sys.stderr, flush=True)
+    with suppress(OSError):
+        return (sys.stdin.readline() or "n").strip()
+    return "n"
+
+
+def _without_passwords(statements: Sequence[str]) -> list[str]:
+    return [re.sub(r"PASSWORD '.*'$", "PASSWORD '<generated>'", statement) for statement in statements]
+
+
+def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
     try:
         plan.run()
-        _save(name, plan, saved, home, output, yes=yes, statements=shown)
+        _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
     except BaseException:
         if saved is None and not saved_settings(name, CONNECTOR, home):
             plan.take_back()
@@ -98,7 +177,7 @@ def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None,
 
 
 def _print_sql(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
-    """The settings are saved now, because the SQL has only the hashes of the generated passwords."""
+    """The settings are saved now, because a later run would generate other passwords."""
     advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
     with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
         _save(name, plan, saved, home, output, yes=True, statements=plan.statements, notes=[*plan.notes, advice])

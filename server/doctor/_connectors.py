@@ -15,6 +15,8 @@ async def check_connectors(catalog: Catalog, ports: Ports) -> list[CheckResult]:
             finding = await ports.intents[f"propose_{name}"].examine(place, contact=True)
             if finding is not None:
                 results.append(CheckResult(name, _symptom(name, target, finding.code, finding.message)))
+                for code, message in finding.warnings:
+                    results.append(CheckResult(name, Symptom(code=code, severity=Severity.WARNING, detail=message)))
     return results
 
 

@@ -15,6 +15,8 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from adapters._database import setup_sql
 from adapters._database.connection import Database
 from adapters._database.settings import Settings
+from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
+from adapters._database.setup_needs import Needs
 from adapters._database.setup_survey import postgresql_relations
 from execution.api.model import Secret
 from tests.testbeds import pgbouncer
@@ -112,7 +114,12 @@ class PostgresqlBed(Bed):
             logins = [] if self._has_logins else [reader, writer]
             statements = [setup_sql.login_statement(login, verifier(PASSWORD)) for login in logins]
             statements += setup_sql.marker_statements(settings)
-            statements += setup_sql.grant_statements(settings, postgresql_relations(connection))
+            relations = postgresql_relations(connection)
+            statements += setup_sql.grant_statements(settings, relations)
+            usable = {(each.schema, each.name) for each in relations if each.is_offered and each.is_grantable}
+            tables = {name for name in usable if not settings.hides(*name)}
+            found = Dependencies(psycopg.RawCursor(connection).execute(DEPENDENCIES, [reader, writer]).fetchone()[0])
+            statements += Needs(found, settings, tables, is_granting=True).grant_statements()
             connection.execute("; ".join(statements))
         self._has_logins = True
         return settings

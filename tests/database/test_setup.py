@@ -1,10 +1,8 @@
 """`remit wrap NAME --database` and `remit unwrap`, judged in the database."""
 
 import io
-import tomllib
 from pathlib import Path
 from types import SimpleNamespace
-from urllib.parse import quote
 
 import psycopg
 import pytest
@@ -15,6 +13,7 @@ from server._isolated import checks
 from server.configuration.loader import ConfigError, load_config
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, verifier
+from tests.database.wrapping import rows_as, section, target, traces, unwrap, wrap, wrapped
 from tests.integration.wrapped.conftest import WrapDesk
 
 SHOP = """
@@ -28,47 +27,6 @@ INSERT INTO users VALUES (1, 'Ann', 'hidden-value', '123');
 @pytest.fixture
 def desk(tmp_path):
     return connector_home(tmp_path / "home")
-
-
-def target(db, url=None):
-    if db.is_sqlite:
-        return str(db.path)
-    return (url or db.url).replace("postgresql://", f"postgres://{db.owner}:{quote(OWNER_PASSWORD, safe='')}@")
-
-
-async def wrap(desk, db, *options, url=None, as_json=True):
-    return await desk.asks("wrap", "shop", "--database", target(db, url), "--yes", *options, as_json=as_json)
-
-
-async def wrapped(desk, db, *options, url=None):
-    done = await wrap(desk, db, *options, url=url)
-    assert done.code == 0, done.stdout
-    return done.document
-
-
-def section(desk):
-    return tomllib.loads(desk.settings.read_text()).get("intent", {}).get("shop")
-
-
-def rows_as(desk, pg, login, sql):
-    """Connect without Remit, so that only the grants apply."""
-    password = (desk.home / f"secrets/shop.{login}_password").read_text().strip()
-    with psycopg.connect(pg.url, user=section(desk)[login], password=password) as connection:
-        try:
-            cursor = connection.execute(sql)
-        except psycopg.errors.InsufficientPrivilege:
-            return "denied"
-        return cursor.fetchall() if cursor.description else []
-
-
-def traces(db):
-    """Return what setup has left in the database. Other tests' logins have no rights in it."""
-    if db.is_sqlite:
-        return db.sql("SELECT name FROM sqlite_master WHERE name LIKE 'remit%'")
-    return db.sql(
-        "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'remit%' "
-        "UNION SELECT rolname FROM pg_roles WHERE rolname LIKE 'remit_shop%' AND oid > current_user::regrole::oid"
-    )
 
 
 async def test_agents_read_without_approval_after_one_command(db, tmp_path):
@@ -199,8 +157,7 @@ async def test_unwrap_prints_sql_that_removes_everything(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db)
     assert traces(db)
-    done = await desk.asks("unwrap", "shop", "--yes", as_json=False)
-    db.sql("\n".join(line for line in done.stdout.splitlines() if line.endswith(";")))
+    await unwrap(desk, db)
     assert traces(db) == []
     assert section(desk) is None
     assert list(desk.home.glob("secrets/shop.*")) == []
@@ -253,7 +210,7 @@ async def test_setup_names_definer_functions_and_row_security(pg, desk):
     notes = (await wrapped(desk, pg))["notes"]
     assert any("public.peek" in note for note in notes)
     assert rows_as(desk, pg, "reader", "SELECT name FROM users") == []
-    pg.sql(next(note for note in notes if "Row security" in note).partition("run ")[2])
+    pg.sql(next(note for note in notes if "--all-rows" in note).partition("runs:")[2])
     assert rows_as(desk, pg, "reader", "SELECT name FROM users") == [("Ann",)]
 
 

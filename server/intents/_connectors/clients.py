@@ -11,6 +11,7 @@ from typing import Any, Final
 from execution.api._connector import Connector
 from execution.api._excerpts import excerpt
 from execution.api.clients import Clients, Connectable
+from execution.api.model import Rejected
 from execution.api.redaction import secrets_of
 from execution.api.user_code import UserCodeError, call_user_code
 from execution.catalog import Place
@@ -33,6 +34,8 @@ class ConnectorFinding:
     code: str = ""
     message: str = ""
     tools: tuple[str, ...] = ()
+    warnings: tuple[tuple[str, str], ...] = ()
+    """The code and message of each `Rejected` that the check returned in a list."""
 
 
 class ConnectorClients(Clients):
@@ -58,9 +61,11 @@ class ConnectorClients(Clients):
         try:
             async with asyncio.timeout(CHECK_TIMEOUT_S):
                 check = partial(self._check, await self.client(place))
-                await call_user_code(f"check of {self._opener.name}", check, threads=True)
+                result = await call_user_code(f"check of {self._opener.name}", check, threads=True)
         except Unprepared as error:
             return ConnectorFinding(error.code, excerpt(error.message, secrets_of(self._places[place].settings)))
         except (UserCodeError, TimeoutError):
             return ConnectorFinding("connection_failed")
-        return ConnectorFinding()
+        secrets = secrets_of(self._places[place].settings)
+        returned = [each for each in result if isinstance(each, Rejected)] if isinstance(result, list) else []
+        return ConnectorFinding(warnings=tuple((each.code, excerpt(each.message, secrets)) for each in returned))

@@ -1,0 +1,44 @@
+"""The connector's check for `remit doctor`: what makes the database unusable, and then what deserves a warning."""
+
+from __future__ import annotations
+
+from adapters._database import setup_check
+from adapters._database.connection import Database
+from adapters._database.connection_session import Session
+from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
+from adapters._database.setup_exposure import EXPOSURES, exposure_warnings
+from adapters._database.setup_needs import Needs
+from adapters._database.setup_replication import PUBLICATIONS, how_to_confirm, replication_warning
+from adapters._database.setup_row_security import SECURED_TABLES, RowSecurity
+from execution.api.model import Rejected
+
+
+async def check(client: Database) -> list[Rejected]:
+    """Raise Rejected or Unavailable if the database cannot be used, and otherwise return the warnings."""
+    await setup_check.check(client)
+    if client.settings.is_sqlite:
+        return []
+    async with client.reading() as session:
+        return await _warnings(session)
+
+
+async def _warnings(session: Session) -> list[Rejected]:
+    settings = session.settings
+    found = Dependencies((await session.run(DEPENDENCIES, [settings.reader, settings.writer])).rows[0][0])
+    tables = {
+        (item.schema, item.name)
+        for item in found.items
+        if item.kind == "TABLE"
+        and "SELECT" in item.privileges["reader"]
+        and found.schemas[item.schema].privileges["reader"]
+        and not item.is_of_extension
+    }
+    secured = (await session.run(SECURED_TABLES, [settings.reader, settings.marker_schema])).rows[0][0]
+    replication = replication_warning(settings, (name for (name,) in (await session.run(PUBLICATIONS)).rows))
+    warnings = {
+        "marker_published": [f"{replication} {how_to_confirm(settings)}"] if replication else [],
+        "privileges_missing": Needs(found, settings, tables, is_granting=False).problems(),
+        "rows_hidden": RowSecurity(secured, settings, tables).problems(),
+        "reachable_by_reads": exposure_warnings((await session.run(EXPOSURES, [settings.reader])).rows),
+    }
+    return [Rejected(code, message) for code, messages in warnings.items() for message in messages]

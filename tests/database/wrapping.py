@@ -1,0 +1,73 @@
+"""Runs `remit wrap shop --database` and `remit doctor` in a test's home, and looks at what they did."""
+
+import tomllib
+from urllib.parse import quote
+
+import psycopg
+
+from tests.database.beds import OWNER_PASSWORD
+
+
+def target(db, url=None):
+    if db.is_sqlite:
+        return str(db.path)
+    return (url or db.url).replace("postgresql://", f"postgres://{db.owner}:{quote(OWNER_PASSWORD, safe='')}@")
+
+
+async def wrap(desk, db, *options, url=None, as_json=True):
+    return await desk.asks("wrap", "shop", "--database", target(db, url), "--yes", *options, as_json=as_json)
+
+
+async def wrapped(desk, db, *options, url=None):
+    done = await wrap(desk, db, *options, url=url)
+    assert done.code == 0, done.stdout
+    return done.document
+
+
+def section(desk):
+    return tomllib.loads(desk.settings.read_text()).get("intent", {}).get("shop")
+
+
+def rows_as(desk, pg, login, sql):
+    """Connect without Remit, so that only the grants apply."""
+    password = (desk.home / f"secrets/shop.{login}_password").read_text().strip()
+    with psycopg.connect(pg.url, user=section(desk)[login], password=password) as connection:
+        try:
+            cursor = connection.execute(sql)
+        except psycopg.errors.InsufficientPrivilege:
+            return "denied"
+        return cursor.fetchall() if cursor.description else []
+
+
+def traces(db):
+    """Return what setup has left in the database. Other tests' logins have no rights in it."""
+    if db.is_sqlite:
+        return db.sql("SELECT name FROM sqlite_master WHERE name LIKE 'remit%'")
+    return db.sql(
+        "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'remit%' "
+        "UNION SELECT rolname FROM pg_roles WHERE rolname LIKE 'remit_shop%' AND oid > current_user::regrole::oid"
+    )
+
+
+async def doctors_warnings(desk):
+    """Return the details of the connector's warnings and problems by their codes."""
+    await desk.asks("ls")  # initializes the journal, without which the doctor contacts no system
+    symptoms = [each for each in (await desk.asks("doctor")).document["symptoms"] if each["subject"] == "shop"]
+    assert symptoms
+    found = {}
+    for each in symptoms:
+        if each["severity"] != "fine":
+            found[each["code"]] = found.get(each["code"], "") + each["detail"]
+    return found
+
+
+def change(sql, rows=1):
+    return {"title": "A change", "statements": [{"sql": sql, "rows": rows}]}
+
+
+async def unwrap(desk, db):
+    """Run the SQL that `remit unwrap` prints, as the owner, and return it."""
+    done = await desk.asks("unwrap", "shop", "--yes", as_json=False)
+    script = "\n".join(line for line in done.stdout.splitlines() if line.endswith(";"))
+    db.sql(script)
+    return script
