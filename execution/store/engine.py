@@ -67,7 +67,7 @@ def _postgresql_url(text: str) -> URL:
     try:
         from execution.store.postgresql import parse_url
     except ImportError:
-        fix = "run `pip install 'psycopg[binary]'` in Remit's environment, or install Remit with the `cluster` extra"
+        fix = "run `pip install 'psycopg[binary]'` in Remit's environment, or install Remit again"
         raise StoreUnusable("the PostgreSQL driver is not installed", fix) from None
     return parse_url(text)
 
