@@ -191,6 +191,7 @@ _API_SERVER_OPTIONS = (
     "--client-ca-file=ca.crt",
     "--token-auth-file=tokens.csv",
     "--authorization-mode=RBAC",
+    "--allow-privileged=true",
     "--service-account-key-file=server.crt",
     "--service-account-signing-key-file=server.key",
     "--service-account-issuer=https://127.0.0.1",
