@@ -15,6 +15,7 @@ from adapters._database.settings import quoted
 
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
+SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
 _CLOCK: Final = (
     r"(?:(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone)\b"
     r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"

@@ -194,7 +194,9 @@ def _require_returned(
     patterns = []
     for change in expected:
         names = (*key, *change.written) if key or change.after else change.table.visible
-        patterns.append({name: change.row[name] for name in names if name in change.row})
+        patterns.append(
+            {name: change.row[name] for name in names if name in change.row and name not in effect.adjusted}
+        )
     if missing := _unmatched(patterns, returned):
         differing = [name for name in missing[0] if _unmatched([{name: missing[0][name]}], returned)]
         shown = [name for name in differing if name in effect.table.visible]
@@ -217,7 +219,7 @@ async def _read_back(source: RowSource, effect: Effect, locked: Sequence[RowChan
         )
         for change in keyed:
             row = stored.get(pick(change.row, key))
-            assigned = {name: change.row[name] for name in change.written}
+            assigned = effect.bound_values(change, row) if row else {}
             is_expected = row is None if change.after is None else row is not None and not _unmatched([assigned], [row])
             if not is_expected and not table.is_inherited:
                 name = row_name(source.dialect, table, change.row)

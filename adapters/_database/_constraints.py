@@ -6,11 +6,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from adapters._database._cascades import Cascade
-from adapters._database._catalog import Table
+from adapters._database._catalog import Column, Table
 from adapters._database._page import row_name, shown_values
 from adapters._database._row_source import RowSource
 from adapters._database._rows import RowChange, by_table, known, pick
 from adapters._database.expression_constraints import require_checks, require_unique_expressions
+from adapters._database.trigger_adjustments import settable_columns
 from execution.api.model import Rejected
 
 
@@ -35,22 +36,42 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
             continue
         triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
         certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
-        stored = {name for name in certain if not table.columns[name].is_generated}
+        stored = _stored_as_predicted(source, table, group)
         await require_checks(source, table, group, stored)
-        for name in table.visible:
-            is_null = any(change.row[name] is None and change.alters([name]) for change in group)
-            if is_null and table.columns[name].is_required and not triggers:
-                raise _violation(f"{table.label}.{name} must not be null.")
+        for name, column in table.columns.items():
+            if column.is_required and (name in stored or not triggers) and any(_nulls(each, column) for each in group):
+                hint = " It is left out, but a statement can set it to a constant." if column.is_hidden else ""
+                raise _violation(f"{table.label}.{name} must not be null.{hint}")
         if not source.overlay.is_disturbed(table):
             for columns in table.uniques.values():
                 if set(columns) <= certain:
                     await _require_unique(source, table, columns, _new_values(group, columns))
-            await require_unique_expressions(source, table, group, stored)
+            await require_unique_expressions(source, table, group, stored & set(table.visible))
         for key in table.references:
             if set(key.columns) <= certain and not key.is_deferred and (values := _new_values(group, key.columns)):
                 await _require_parents(
                     source, table, await source.table(key.parent), key.columns, key.parent_columns, values
                 )
+
+
+def _stored_as_predicted(source: RowSource, table: Table, changes: Sequence[RowChange]) -> set[str]:
+    """Return the columns that nothing sets before the database tests a row's constraints."""
+    names = {name for name, column in table.columns.items() if not column.is_generated}
+    for action, written in {(change.action, change.written) for change in changes}:
+        for trigger in table.fired_by(action, written):
+            if trigger.is_instead:
+                return set()
+            if trigger.is_before_row:
+                names -= settable_columns(source.dialect, table, trigger, action)
+                names -= {name for name in names if trigger.mentions(name)}
+    return names
+
+
+def _nulls(change: RowChange, column: Column) -> bool:
+    """Whether a change makes a column null. A preview's rows lack the left-out columns that are not assigned."""
+    if column.name in change.row:
+        return change.row[column.name] is None and change.alters([column.name])
+    return change.before is None and not (column.default or column.is_serial or column.is_generated)
 
 
 def _new_values(changes: Iterable[RowChange], columns: Sequence[str]) -> list[tuple[str, ...]]:

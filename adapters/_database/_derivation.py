@@ -13,8 +13,8 @@ from typing import Any, Final
 from adapters._database._catalog import Column
 from adapters._database._dialect import SEQUENCE_FUNCTIONS
 from adapters._database._row_source import RowSource
-from adapters._database._rows import Identifier, Row, RowChange, Unknown, Value
-from adapters._database._screening import Screened, writable_column
+from adapters._database._rows import LEFT_OUT, Identifier, Row, RowChange, Unknown, Value
+from adapters._database._screening import Screened, require_assignable, writable_column
 from adapters._database._statement import Assignment, OnConflict, parse
 from adapters._database._statement_text import Fragment
 from adapters._database.settings import quoted
@@ -174,7 +174,9 @@ class SearchDerivation(Derivation):
         self.written = tuple(dict.fromkeys(self._column(each).name for each in assignments))
 
     def _column(self, assignment: Assignment) -> Column:
-        return writable_column(self.source, self.table, assignment.column)
+        column = writable_column(self.source, self.table, assignment.column)
+        require_assignable(self.table, column, None if assignment.part else assignment.value, is_update=True)
+        return column
 
     def _body(self, items: Sequence[str]) -> str:
         target = f"{'ONLY ' if self.statement.is_only else ''}{self.table.sql}"
@@ -231,7 +233,8 @@ class SearchDerivation(Derivation):
         key = self.source.key(self.table)
         names = self.source.columns(self.table)
         if is_slim and key and cells:
-            names = tuple(dict.fromkeys((*key, *self.written)))
+            names = tuple(dict.fromkeys((*key, *(name for name in self.written if name in names))))
+        unread = {name: LEFT_OUT for name in self.written if name not in names}
         planned = list(self.source.overlay.rows[self.table.root].items())
         items = self.source.select_list(names, self.alias)
         items += [item for cell in cells if cell.sql for item in self.items(cell.column, cell.sql)]
@@ -248,6 +251,7 @@ class SearchDerivation(Derivation):
                 else:
                     before = self.source.decode(names, result)
                     row_id = () if is_slim else identify(before)
+                before = {**before, **unread}
                 assigned = self._assigned(cells, before, iter(result[len(names) :]))
                 if any(isinstance(value, Unknown) and name in linked for name, value in assigned.items()):
                     failure = Underivable("it computes a key at the time of the write")

@@ -13,7 +13,7 @@ from adapters._database._derivation import Cell, Collect, Derivation, SearchDeri
 from adapters._database._dialect import SEQUENCE_FUNCTIONS
 from adapters._database._row_source import RowSource
 from adapters._database._rows import LISTED_ROWS_MAX, Budget, Row, RowChange, Unknown, Value, known, pick
-from adapters._database._screening import Screened, writable_column
+from adapters._database._screening import Screened, require_assignable, writable_column
 from adapters._database._statement import Malformed, OnConflict
 from adapters._database._statement_text import Fragment, tokenize
 from adapters._database.settings import quoted
@@ -45,6 +45,9 @@ class InsertDerivation(Derivation):
         self.written = tuple(column.name for column in self._columns)
         if len(set(self.written)) < len(names) or any(len(row) != len(names) for row in self._rows or ()):
             raise Malformed("VALUES")
+        for position, column in enumerate(self._columns):
+            for row in self._rows or [self._select_items()]:
+                require_assignable(self.table, column, row[position] if row else None, is_update=False)
 
     async def check(self) -> None:
         if self._rows is None:
@@ -129,14 +132,26 @@ class InsertDerivation(Derivation):
     def _items_or_nulls(self, cell: Cell) -> list[str]:
         return self.items(cell.column, cell.sql) if cell.sql else ["NULL"] * (1 + self.is_cut(cell.column))
 
+    def _select_list(self) -> tuple[int, int]:
+        """Return where the select list of the INSERT's query starts and ends."""
+        select = self.statement.source
+        return 2 if select.at(1) in ("distinct", "all") else 1, select.find(*_AFTER_SELECT_LIST)
+
+    def _select_items(self) -> list[Fragment]:
+        """Return the query's expression for each column, or nothing if it is not a plain SELECT of them."""
+        select = self.statement.source
+        items = select[slice(*self._select_list())].split()
+        is_plain = select.at(0) == "select" and select.find("union", "except", "intersect") == len(select)
+        if not is_plain or len(items) != len(self._columns) or any(item.at(len(item) - 1) == "*" for item in items):
+            return []
+        return items
+
     def _select_cells(self) -> tuple[str, list[Cell]]:
         """Return the INSERT's query without its calls of sequences, and how each column gets its value."""
         select = self.statement.source
-        end = select.find(*_AFTER_SELECT_LIST)
-        start = 2 if select.at(1) in ("distinct", "all") else 1
-        items = select[start:end].split()
-        is_plain = select.at(0) == "select" and select.find("union", "except", "intersect") == len(select)
-        if not is_plain or len(items) != len(self._columns) or any(item.at(len(item) - 1) == "*" for item in items):
+        start, end = self._select_list()
+        items = self._select_items()
+        if not items:
             if self.dialect.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names:
                 raise Underivable("its query has values that are computed at the time of the write")
             cells = [Cell(column, f"c{index}") for index, column in enumerate(self._columns)]

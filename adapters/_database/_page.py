@@ -1,4 +1,4 @@
-"""Turns row changes into the list that the approver sees. It shows only columns that are not left out."""
+"""Turns row changes into the list that the approver sees. It shows no stored value that is left out."""
 
 from __future__ import annotations
 
@@ -59,7 +59,12 @@ def row_name(dialect: Dialect, table: Table, row: Row) -> str:
 
 
 def entries(
-    dialect: Dialect, changes: Sequence[RowChange], irreversible: Mapping[Table, str], room: int
+    dialect: Dialect,
+    changes: Sequence[RowChange],
+    irreversible: Mapping[Table, str],
+    room: int,
+    *,
+    is_proposal: bool = False,
 ) -> list[Change]:
     """List the changes in at most about `room` entries, with some of each table and action, and count the rest."""
     groups: defaultdict[tuple[Table, Action], list[RowChange]] = defaultdict(list)
@@ -69,9 +74,10 @@ def entries(
     listed = []
     for ((table, action), group), quota in zip(groups.items(), quotas, strict=True):
         ordered = group if action == "insert" else sorted(group, key=_order)
-        listed += [entry(dialect, change, irreversible.get(table, "")) for change in ordered[:quota]]
+        reason = irreversible.get(table, "")
+        listed += [entry(dialect, change, reason, is_proposal=is_proposal) for change in ordered[:quota]]
         if rest := len(group) - quota:
-            listed.append(summary(table, action, rest, irreversible.get(table, ""), is_rest=True))
+            listed.append(summary(table, action, rest, reason, is_rest=True))
     return listed
 
 
@@ -94,8 +100,11 @@ def summary(table: Table, action: Action, count: int, irreversible: str, *, is_r
     return Change(kind="row", name=name, action=ACTIONS[action], count=count, irreversible=irreversible)
 
 
-def entry(dialect: Dialect, change: RowChange, irreversible: str) -> Change:
-    """Return the entry of one row. An update shows its assigned columns, or all if the row has no key."""
+def entry(dialect: Dialect, change: RowChange, irreversible: str, *, is_proposal: bool = False) -> Change:
+    """Return the entry of one row. An update shows its assigned columns, or all if the row has no key.
+
+    A proposal's values for left-out columns come from the agent's own text, so they are shown.
+    """
     table = change.table
     is_update = change.action == "update"
     names = [name for name in table.visible if name in change.written or not (is_update and table.visible_key)]
@@ -107,6 +116,15 @@ def entry(dialect: Dialect, change: RowChange, irreversible: str) -> Change:
             return None
         return {name: shown(dialect, table, name, row[name], chars_max, starts[name]) for name in names}
 
+    before = fields(change.before, old_chars_max)
+    after = fields(change.after, NEW_VALUE_CHARS_MAX)
+    for name in (name for name in table.hidden if name in change.written):
+        if after is not None and is_proposal:
+            after[name] = shown(dialect, table, name, change.row[name], NEW_VALUE_CHARS_MAX)
+        elif after is not None and is_update:
+            after[name] = "<the earlier value, left out>"
+        if before is not None:
+            before[name] = "<left out>"
     effect = "changes" if is_update else "deletes"
     cautions = [f"a foreign key to {change.cause} also {effect} rows of {table.label}"] if change.cause else []
     if is_update and not change.alters(change.written):
@@ -116,8 +134,8 @@ def entry(dialect: Dialect, change: RowChange, irreversible: str) -> Change:
         kind="row",
         name=name + (_label(dialect, table, change.before or {}) if is_update else ""),
         action=ACTIONS[change.action],
-        before=fields(change.before, old_chars_max),
-        after=fields(change.after, NEW_VALUE_CHARS_MAX),
+        before=before,
+        after=after,
         caution="; ".join(cautions),
         irreversible=irreversible,
     )

@@ -17,7 +17,7 @@ from adapters._database._derivation import Derivation, SearchDerivation, Underiv
 from adapters._database._derivation_insert import derive
 from adapters._database._dialect import column_list
 from adapters._database._row_source import RowSource, TooManyRows
-from adapters._database._rows import Overlay, RowChange, Unknown, pick, triggers_of
+from adapters._database._rows import Overlay, Row, RowChange, Unknown, pick, triggers_of
 from adapters._database._screening import Screened, writable_column
 from adapters._database._statement import Action
 from execution.api.model import Rejected
@@ -61,6 +61,7 @@ class Effect:
         has_exact_counts: Whether `counts` covers every cascade.
         reason: Why the rows are unknown.
         updated: The columns that ON CONFLICT DO UPDATE assigns.
+        adjusted: The assigned columns in which, as the page says, a trigger may store another value.
         notes: Sentences for the approver.
         warnings: Sentences for the approver that also keep a rule from approving.
     """
@@ -79,6 +80,7 @@ class Effect:
     has_exact_counts: bool = True
     reason: str = ""
     updated: tuple[str, ...] = ()
+    adjusted: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
@@ -102,6 +104,16 @@ class Effect:
             found |= dict.fromkeys(link.child.fired_by(link.action, link.written), link.child)
         return found | triggers_of(self.changes)
 
+    def bound_values(self, change: RowChange, stored: Row) -> Row:
+        """Return the assigned values that a stored row must have. A trigger may adjust a change, but not drop it."""
+        adjusted = self.adjusted if change.table is self.table else set()
+        before = change.before or {}
+        return {
+            name: change.row[name]
+            for name in change.written
+            if name not in adjusted or (name in before and stored[name] == before[name])
+        }
+
     def add_to(self, overlay: Overlay) -> None:
         """Let later statements see it."""
         overlay.triggers |= self.triggers
@@ -117,7 +129,9 @@ def compared_columns(change: RowChange) -> tuple[str, ...]:
     key = change.table.visible_key
     if change.before is None:
         return ()
-    return change.table.visible if change.after is None or not key else (*key, *change.written)
+    if change.after is None or not key:
+        return change.table.visible
+    return (*key, *(name for name in change.written if name in change.table.visible))
 
 
 def signature(change: RowChange) -> Hashable:

@@ -17,6 +17,7 @@ from adapters._database._reversibility import obstacles
 from adapters._database._row_source import RowSource, open_catalog
 from adapters._database._rows import Overlay
 from adapters._database._screening import screen
+from adapters._database.announcements import announce
 from adapters._database.connection import Database
 from adapters._database.write_checks import WriteChecks
 from adapters._database.write_policies import naming_failed_policies
@@ -94,6 +95,7 @@ async def forecast(database: Database, statements: Sequence[Requested], overlay:
                 async with naming_failed_policies(source):
                     effect = await predict(source, await screen(source, requested.sql), requested.rows)
                 await checks.require_allowed(effect)
+                announce(source.dialect, effect)
                 found.append(await obstacles(source, effect) or await checks.undo_obstacles(effect))
                 effect.add_to(overlay)
                 if effect.mode is Mode.LISTED:
@@ -134,13 +136,13 @@ def describe(found: Forecast, *, is_provisional: bool) -> Preview:
 def _entries(dialect: Dialect, effect: Effect, irreversible: dict[Table, str], room: int) -> list[Change]:
     own = irreversible.get(effect.table, "")
     if effect.mode is Mode.LISTED:
-        return _page.entries(dialect, effect.changes, irreversible, room)
+        return _page.entries(dialect, effect.changes, irreversible, room, is_proposal=True)
     if effect.mode is Mode.UNKNOWN:
         name = f"{effect.table.label}: {counted(effect.rows)} that cannot be shown"
         action = _page.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN
         sql = effect.screened.statement.sql
         return [Change(kind="row", name=name, action=action, after=sql, irreversible=own, count=max(effect.rows, 1))]
-    entries = [_page.entry(dialect, change, own) for change in effect.changes]
+    entries = [_page.entry(dialect, change, own, is_proposal=True) for change in effect.changes]
     if rest := effect.rows - len(entries):
         entries.append(_page.summary(effect.table, effect.action, rest, own, is_rest=True))
     return entries + [_page.summary(table, action, count, own) for (table, action), count in effect.counts.items()]

@@ -21,6 +21,8 @@ class Unknown:
     description: str
 
 
+LEFT_OUT: Final = Unknown("left out")
+"""Stands in a preview for the old value of a left-out column that a statement assigns."""
 Value = str | Unknown | None
 Row = Mapping[str, Value]
 RowId = tuple[Hashable, ...]

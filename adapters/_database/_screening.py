@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
 
-from adapters._database._catalog import Column, Name, Table
+from adapters._database._catalog import SYSTEM_SCHEMAS, Column, Name, Table
 from adapters._database._row_source import RowSource
 from adapters._database._statement import Malformed, Statement, parse
+from adapters._database._statement_text import Fragment
+from adapters._database.application_functions import objection
 from adapters._database.routine_code import references
 from execution.api.model import Rejected
-
-_SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
 
 
 @dataclass(frozen=True)
@@ -55,13 +55,23 @@ async def screen(source: RowSource, sql: str) -> Screened:
 
 
 def writable_column(source: RowSource, table: Table, name: str) -> Column:
-    """Return the column that a statement assigns. Raises Rejected."""
+    """Return the column that a statement assigns. Raises Rejected if there is none."""
     column = source.dialect.column(table, name)
     if column is None:
         raise Rejected("invalid_sql", f"The table {table.label} has no column {name}.")
-    if column.is_hidden:
-        raise Rejected("left_out", f"The column {table.label}.{column.name} is left out, so it cannot be written.")
     return column
+
+
+def require_assignable(table: Table, column: Column, value: Fragment | None, *, is_update: bool) -> None:
+    """Raises Rejected if a left-out column gets anything but a constant. None stands for a computed value."""
+    if not column.is_hidden:
+        return
+    subject = f"The column {table.label}.{column.name} is left out"
+    if value is None or not value.is_literal:
+        raise Rejected("left_out", f"{subject}, so it can be set only to NULL or a constant.")
+    linked = {*table.key, *(name for key in table.referenced_by for name in key.parent_columns)}
+    if is_update and column.name in linked:
+        raise Rejected("left_out", f"{subject} and identifies the row, so it cannot be changed.")
 
 
 async def _compile(source: RowSource, sql: str) -> None:
@@ -107,20 +117,24 @@ async def _require_safe_functions(source: RowSource, statement: Statement, menti
         if qualifier and (name in calls or (name not in columns and (qualifier, name) not in mentioned))
     }
     views = [table for table in mentioned.values() if table.kind == "view"]
-    if unsafe := await source.catalog.unsafe_functions(source.session, calls, fields, views):
-        raise Rejected(
-            "unsafe_function",
-            f"The function {unsafe[0]} may write, or read more than a preview can, so a write cannot call it, "
-            "also not through a view. "
-            "Get its result with the query tool, and put that in the statement.",
-        )
+    elsewhere = Counter(token.text for token in statement.text.tokens)
+    elsewhere.subtract(token.text for token in statement.where.tokens)
+    for name in await source.catalog.unsafe_functions(source.session, calls, fields, views):
+        only_selects_rows = not views and not elsewhere[name]
+        if reason := await objection(source, name, only_selects_rows=only_selects_rows):
+            raise Rejected(
+                "unsafe_function",
+                f"The function {name} {reason}, so a write cannot call it, also not through a view. "
+                "Get its result with the query tool, and put that in the statement. "
+                "If it changes rows, propose those changes as statements.",
+            )
 
 
 def _require_no_way_around_grants(source: RowSource, screened: Screened) -> None:
     """Refuse the uses of left-out data that running the statement's expressions as the reader would not show."""
     statement = screened.statement
     for table in screened.mentioned.values():
-        if table.schema in _SYSTEM_SCHEMAS:
+        if table.schema in SYSTEM_SCHEMAS:
             raise Rejected("unsupported_table", f"A write cannot use the system table {table.label}.")
         hidden = {source.dialect.name(name) for name in table.hidden}
         is_conflict_target = statement.conflict is not None and bool(hidden & statement.conflict.target.names)

@@ -119,6 +119,14 @@ class Fragment:
         """Whether it consists of literals and operators."""
         return self.names <= {"null", "true", "false"}
 
+    @property
+    def is_literal(self) -> bool:
+        """Whether it is a constant, possibly with a cast such as `::jsonb`."""
+        value = self[: self.find("::")]
+        type_name = self[len(value) + 1 :]
+        is_type = all(token.is_name or token.text in ".[]" for token in type_name.tokens)
+        return value.is_constant and is_type and len(type_name.names) <= 1 + (type_name.at(1) == ".")
+
     def qualified_names(self) -> set[tuple[str, str]]:
         """Return each name with the name and dot before it, or with an empty string."""
         return {

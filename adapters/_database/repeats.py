@@ -31,7 +31,7 @@ def digest(found: Forecast) -> str:
     """Return a digest of the keys that a call reaches and the values that it sets. Empty if one is not known."""
     rows = SetDigest()
     for effect in found.effects:
-        if effect.mode is not Mode.LISTED:
+        if effect.mode is not Mode.LISTED or effect.adjusted or set(effect.written) & set(effect.table.hidden):
             return ""
         for change in effect.changes:
             key = change.table.visible_key

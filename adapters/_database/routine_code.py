@@ -14,7 +14,7 @@ from adapters._database._statement_text import Fragment, tokenize
 from execution.api.model import Rejected
 
 Use = Literal["call", "type", "sequence", "select", "insert", "update", "delete"]
-_BEFORE_STATEMENT: Final = ("", ";", "then", "else", "begin", "loop")
+_BEFORE_STATEMENT: Final = (";", "then", "else", "begin", "loop")
 _NOT_A_TABLE: Final = ("set", "of", "skip", "nowait", "lateral", "select")
 
 
@@ -81,16 +81,20 @@ def reachable(text: Fragment, action: str) -> Iterator[tuple[int, Reach]]:
             yield index, reach
 
 
+def starts_statement(text: Fragment, index: int) -> bool:
+    """Return whether a PL/pgSQL statement can start at this position."""
+    return index == 0 or text.at(index - 1) in _BEFORE_STATEMENT
+
+
 def _starts_handler(text: Fragment, index: int) -> bool:
     return text.at(index) == "exception" and text.at(index + 1) == "when"
 
 
 def _follow_blocks(blocks: list[_Block], text: Fragment, index: int, action: str) -> None:
     word = text.at(index)
-    before = text.at(index - 1)
-    if before in ("end", "."):
+    if text.at(index - 1) in ("end", "."):
         return
-    if word == "if" and before in _BEFORE_STATEMENT:
+    if word == "if" and starts_statement(text, index):
         blocks.append(_Block(word, Reach.ALWAYS, condition=_condition(text[index + 1 :], action)))
     elif word in ("case", "loop"):
         blocks.append(_Block(word, Reach.MAYBE))

@@ -125,7 +125,7 @@ async def _require_working_policies(source: RowSource, table: Table) -> None:
     result = await attempt(source, f"SELECT {quoted(table.visible[0])} FROM {table.sql} LIMIT 1")
     if isinstance(result, Rejected) and result.code in _POLICY_ERRORS:
         raise Rejected(
-            "permission_denied",
+            "policy_failed",
             f"The row security policy {' or '.join(table.reader_policies)} on {table.label} fails for Remit's reader: "
             f"{result.message} No statement can avoid this. The operator must give Remit's logins the setting or "
             "the privilege that the policy needs, or a policy of their own.",

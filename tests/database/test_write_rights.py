@@ -160,9 +160,9 @@ async def test_the_page_names_filtered_tables_and_errors_name_failing_policies(p
     assert "Row security filters todo" in (await writer.round_trip(delete)).preview.changes.notes[0]
     for condition in ("who = current_setting('app.who')::int", "who = me()"):
         pg.sql(f"ALTER POLICY own ON todo USING ({condition})")
-        message = await refusal(writer, (delete, 2))
-        assert "policy own on todo" in message
-        assert "operator" in message
+        error = await writer.refused(writer.propose((delete, 2)))
+        assert error.code == "policy_failed"
+        assert "policy own on todo" in error.message
 
     settings = writer.client.settings
     pg.sql(f"CREATE POLICY remit ON todo TO {settings.reader}, {settings.writer} USING (true)")

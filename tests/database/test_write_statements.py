@@ -100,16 +100,16 @@ async def test_bad_and_unsupported_statements_are_refused_before_the_approval(sh
     assert dump(shop.db) == before
 
 
-async def test_left_out_data_cannot_be_read_or_written_in_any_clause(shop):
+async def test_left_out_data_cannot_be_read_or_computed_in_any_clause(shop):
     unknown = "current_timestamp"
     conflict = "INSERT INTO customer (id, name) VALUES (1, 'x') ON CONFLICT"
     for sql in (
-        "UPDATE customer SET password_hash = 'x' WHERE id = 1",
+        "UPDATE customer SET password_hash = name WHERE id = 1",
         "UPDATE customer SET note = 'x' WHERE password_hash LIKE 'HASH-O%'",
         f"UPDATE customer SET note = password_hash || {unknown} WHERE id = 1",
         f"INSERT INTO ticket VALUES (8, 1, (SELECT max(password_hash) FROM customer) || {unknown})",
         f"INSERT INTO ticket SELECT 8, 1, password_hash || {unknown} FROM customer WHERE id = 1",
-        "INSERT INTO customer VALUES (3, 'a', 'b', 'c', 'd')",
+        "INSERT INTO customer VALUES (3, 'a', 'b', 'c', lower('d'))",
         f"{conflict} (id) DO UPDATE SET note = customer.password_hash",
         f"{conflict} (id) DO UPDATE SET note = CASE WHEN excluded.id = 1 THEN "
         "(SELECT max(password_hash) FROM customer) END",
@@ -315,7 +315,7 @@ async def test_triggers_are_named_and_redo_their_part_in_an_undo(db):
     assert db.sql(amounts) == [(5, 5)]
 
 
-async def test_a_trigger_that_alters_or_skips_the_change_rolls_it_back(db):
+async def test_a_trigger_may_adjust_a_value_but_not_drop_the_change(db):
     lower = "UPDATE t SET email = lower(email) WHERE id = NEW.id" if db.is_sqlite else "NEW.email := lower(NEW.email)"
     writer = Writer(
         db,
@@ -323,11 +323,14 @@ async def test_a_trigger_that_alters_or_skips_the_change_rolls_it_back(db):
         {trigger(db, "lowered", "AFTER UPDATE" if db.is_sqlite else "BEFORE UPDATE", "t", lower)}
         {trigger(db, "kept", "BEFORE DELETE", "t", "SELECT RAISE(IGNORE)" if db.is_sqlite else "RETURN NULL")}""",
     )
-    altered = await writer.refused(writer.run("UPDATE t SET email = 'B'"))
-    assert altered.code == "outcome_differs"
-    assert all(name in altered.message for name in ("t.email", "lowered"))
-    assert (await writer.refused(writer.run("DELETE FROM t"))).code == "outcome_differs"
-    await writer.round_trip("UPDATE t SET email = 'b'")
+    adjusted = await writer.round_trip("UPDATE t SET email = 'B'")
+    assert "lowered on t may adjust email" in " ".join(adjusted.preview.changes.notes)
+    assert adjusted.result.output["first_rows"][0]["values"] == {"id": 1, "email": "b"}
+    dropped = await writer.refused(writer.run("UPDATE t SET email = 'A'"))
+    assert (dropped.code, "lowered" in dropped.message) == ("outcome_differs", True)
+    skipped = await writer.propose("DELETE FROM t")
+    assert all(part in skipped.preview.warning for part in ("kept on t may cancel", "UPDATE"))
+    assert (await writer.refused(skipped.apply())).code == "outcome_differs"
 
 
 async def test_rows_that_triggers_add_or_delete_decide_whether_a_call_can_be_undone(db):
