@@ -26,7 +26,7 @@ class Arguments(BaseModel):
 class ApplyArguments(Arguments):
     manifest: str | dict[str, Any] | None = Field(None, description="YAML or JSON. Separate several objects with ---.")
     namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
-    run_cronjob: str = Field("", max_length=52, description="Instead of a manifest: the name of a CronJob to run now.")
+    run_cronjob: str = Field(default="", max_length=52, description="Instead of a manifest: a CronJob to run now.")
 
     @model_validator(mode="after")
     def _require_one_source(self) -> Self:

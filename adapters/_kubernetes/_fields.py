@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 Object = dict[str, Any]
@@ -58,8 +59,9 @@ def matches(first: Any, second: Any) -> bool:
     return _is_same(first, second)
 
 
-def differences(before: Any, after: Any, path: str = "") -> Iterator[Difference]:
-    """Yield the smallest fields that differ. List items are matched by name, or else by position."""
+def differences(before: Any, after: Any, path: str = "", *, by_position: bool = True) -> Iterator[Difference]:
+    """Yield the smallest fields that differ. List items are matched by name, or else by position if that is allowed."""
+    compare = partial(differences, by_position=by_position)
     if _is_same(before, after):
         return
     present = [value for value in (before, after) if value is not MISSING]
@@ -67,15 +69,15 @@ def differences(before: Any, after: Any, path: str = "") -> Iterator[Difference]
         old = {} if before is MISSING else before
         new = {} if after is MISSING else after
         for key in sorted(old | new):
-            yield from differences(old.get(key, MISSING), new.get(key, MISSING), child_path(path, key))
+            yield from compare(old.get(key, MISSING), new.get(key, MISSING), child_path(path, key))
     elif item_key := _item_key(present):
         old = _by_key(before, item_key)
         new = _by_key(after, item_key)
         if _is_reordered(old, new):
             yield Difference(f"{path} (order)", list(old), list(new))
         for name in old | new:
-            yield from differences(old.get(name, MISSING), new.get(name, MISSING), f"{path}[{item_key}={name}]")
-    elif _are_parallel_lists(before, after):
+            yield from compare(old.get(name, MISSING), new.get(name, MISSING), f"{path}[{item_key}={name}]")
+    elif by_position and _are_parallel_lists(before, after):
         for index, (old_item, new_item) in enumerate(zip(before, after, strict=True)):
             yield from differences(old_item, new_item, f"{path}[{index}]")
     else:

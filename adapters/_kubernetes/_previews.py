@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import groupby
 from typing import Any, Final, Literal
 
@@ -21,16 +22,21 @@ from adapters._kubernetes._consequences import (
 from adapters._kubernetes._content import LAST_APPLIED
 from adapters._kubernetes._dependents import Dependents
 from adapters._kubernetes._drafts import Draft, KubeCall
-from adapters._kubernetes._fields import MISSING, Object, dig, digest, fields_of
+from adapters._kubernetes._fields import Object, dig, digest, fields_of
 from adapters._kubernetes._owners import ownership_notes
 from adapters._kubernetes.actions import later_actions, started_action
+from adapters._kubernetes.dangers import content_dangers, removals
 from adapters._kubernetes.dropped_fields import describe_dropped
+from adapters._kubernetes.list_items import ItemDiff
+from adapters._kubernetes.managed_objects import Managed, managed_objects
+from adapters._kubernetes.traffic import traffic_after
 from adapters._kubernetes.undo_rights import why_undo_is_refused
 from execution.api._connector import Fact, Preview
 from execution.core._changes import Change, ChangeAction, ChangeList
 
 NAMES_PER_KIND_MAX: Final = 10
 UNLISTED_KINDS_MAX: Final = 8
+CAUTION_CHARS_MAX: Final = 480
 
 
 class Facts(BaseModel):
@@ -58,26 +64,51 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
             warning=_warning(draft),
             is_provisional=draft.is_provisional,
         )
-    irreversible = why_irreversible(draft, dependents)
-    if not irreversible and call.original is None:
-        irreversible = started_action(draft) or await why_undo_is_refused(call, draft)
-    shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
-    if not irreversible and call.original is None:
-        shown += later_actions(draft)
-    if draft.after is None and not irreversible and call.original is None:
-        shown.append(recreation_note(draft, dependents))
-    if draft.request.keeps_dependents:
-        shown.append(kept_note(dependents))
-    if dependents.unlisted:
-        shown.append(_incomplete_note(dependents))
-    changes = (_own_change(draft, irreversible), *_dependent_changes(call, dependents))
     return Preview(
-        ChangeList(changes, is_complete=not dependents.unlisted, notes=tuple(shown)),
+        await _change_list(call, draft, dependents),
         state=state,
         facts=_facts(draft),
         warning=_warning(draft),
         is_provisional=draft.is_provisional,
     )
+
+
+async def _change_list(call: KubeCall, draft: Draft, dependents: Dependents) -> ChangeList:
+    managed = managed_objects(draft)
+    irreversible = await _why_final(call, draft, dependents, managed)
+    traffic = await traffic_after(call, draft)
+    diff = ItemDiff.of(draft.old, draft.new) if draft.action is ChangeAction.CHANGE else ItemDiff()
+    dangers = [*managed.dangers, *traffic.dangers, *content_dangers(draft)]
+    caution, others = _caution([*dangers, *removals(diff)])
+    if call.original is not None:  # the summary of an undo shows no cautions
+        others = dangers
+    notes = [f"{each[0].upper()}{each[1:]}." for each in others]
+    notes += [*await _notes(call, draft, dependents, is_undoable=not irreversible), *traffic.notes, *managed.notes]
+    own = replace(_own_change(draft, diff), irreversible=irreversible, caution=caution)
+    changes = (own, *managed.changes, *_dependent_changes(call, dependents))
+    return ChangeList(changes, is_complete=managed.is_complete and not dependents.unlisted, notes=tuple(notes))
+
+
+async def _why_final(call: KubeCall, draft: Draft, dependents: Dependents, managed: Managed) -> str:
+    if managed.program:
+        return f"{managed.program} deletes what it deployed, and Remit keeps no copy of that."
+    reason = why_irreversible(draft, dependents)
+    if reason or call.original is not None:
+        return reason
+    return started_action(draft) or await why_undo_is_refused(call, draft)
+
+
+async def _notes(call: KubeCall, draft: Draft, dependents: Dependents, *, is_undoable: bool) -> list[str]:
+    shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
+    if is_undoable and call.original is None:
+        shown += later_actions(draft)
+        if draft.after is None:
+            shown.append(recreation_note(draft, dependents))
+    if draft.request.keeps_dependents:
+        shown.append(kept_note(dependents))
+    if dependents.unlisted:
+        shown.append(_incomplete_note(dependents))
+    return shown
 
 
 def _warning(draft: Draft) -> str:
@@ -89,7 +120,15 @@ def _name(draft: Draft) -> str:
     return f"{dig(draft.request.body, 'metadata', 'generateName')}*" if draft.is_named_later else draft.address.name
 
 
-def _own_change(draft: Draft, irreversible: str) -> Change:
+def _caution(phrases: list[str]) -> tuple[str, list[str]]:
+    """Join as many phrases as the summary has room for, and return the others with them."""
+    count = len(phrases)
+    while count > 1 and len("; ".join(phrases[:count])) > CAUTION_CHARS_MAX:
+        count -= 1
+    return "; ".join(phrases[:count]), phrases[count:]
+
+
+def _own_change(draft: Draft, diff: ItemDiff) -> Change:
     address = draft.address
     name = f"{address.namespace}/{_name(draft)}".removeprefix("/")
     before: Any = draft.old and _as_text(_without_last_applied(draft.old))
@@ -97,22 +136,19 @@ def _own_change(draft: Draft, irreversible: str) -> Change:
     if draft.is_named_later:
         after = after.replace(address.name, _name(draft))
     if draft.action is ChangeAction.CHANGE:
-        before, after = _field_values(draft)
-    removed = sum(each.after is MISSING for each in draft.changed_fields)
+        before, after = _field_values(diff)
     return Change(
         kind=address.kind.label,
         name=name,
         action=ChangeAction.DELETE if is_final_removal(draft) else draft.action,
         before=before,
         after=None if is_final_removal(draft) else after,
-        irreversible=irreversible,
-        caution=f"removes {removed} field{'s' * (removed > 1)}" if removed else "",
     )
 
 
-def _field_values(draft: Draft) -> tuple[Any, Any]:
+def _field_values(diff: ItemDiff) -> tuple[Any, Any]:
     """Return the changed fields. If one has several lines, each line carries its path, so only those changed show."""
-    before, after = fields_of(draft.changed_fields)
+    before, after = fields_of(diff.fields)
     texts = {path for path, value in (*before.items(), *after.items()) if isinstance(value, str) and "\n" in value}
     if not texts:
         return before, after

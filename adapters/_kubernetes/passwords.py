@@ -73,8 +73,8 @@ def mask_value(value: Any, name: str = "") -> Any:
     """Mask the passwords in a JSON value. `name` is the field, variable or flag that the value belongs to."""
     if isinstance(value, dict):
         label = value.get("name") or value.get("key")
-        names = {"value": label if isinstance(label, str) else name}
-        return {key: mask_value(child, names.get(key, key)) for key, child in value.items()}
+        names: dict[str, str] = {"value": label if isinstance(label, str) else name}
+        return {key: mask_value(child, names.get(key, str(key))) for key, child in value.items()}
     if isinstance(value, list):
         flags = ["", *(each if re.fullmatch(r"--?[\w.-]+", str(each)) else "" for each in value)]
         return [

@@ -1,0 +1,68 @@
+"""The usual account: it signs in through a credential plugin, and has the built-in role `edit` in one namespace."""
+
+import json
+
+import pytest
+
+from execution.api.model import Secret
+from tests.kubernetes.kubeconfigs import Plugin
+from tests.kubernetes.shop import config_map, containers, deployment, direct, manifest, notes, scale, service
+from tests.kubernetes.test_on_call import WEB, wait_for_revision
+from tests.kubernetes.test_previews import refusal
+from tests.services import wait_until
+
+
+@pytest.fixture
+def plugin(cluster, shop, tmp_path):
+    shop.create(manifest("ServiceAccount", "editor"))
+    subject = {"kind": "ServiceAccount", "name": "editor", "namespace": shop.namespace}
+    binding = {
+        "metadata": {"name": "editor"},
+        "roleRef": {"kind": "ClusterRole", "name": "edit"},
+        "subjects": [subject],
+    }
+    cluster.create(f"/apis/rbac.authorization.k8s.io/v1/namespaces/{shop.namespace}/rolebindings", binding)
+    token = cluster.create(shop.path("serviceaccounts", "editor/token"), {"spec": {}})["status"]["token"]
+    headers = {"Authorization": f"Bearer {token}"}
+    wait_until(lambda: cluster.admin.get(shop.path("pods"), headers=headers).is_success, timeout_s=60)
+    plugin = Plugin(tmp_path)
+    plugin.issues(token=token)
+    return plugin
+
+
+@pytest.fixture
+async def editor(cluster, namespace, plugin):
+    async with direct(cluster.settings(namespace, credential=Secret(json.dumps(plugin.user())))) as tools:
+        yield tools
+
+
+async def test_each_kind_of_write_and_its_undo_works(editor, shop, plugin):
+    created = await editor.plan(*(("apply", {"manifest": each}) for each in (deployment(replicas=0), service())))
+    assert [each.changes.changes[0].irreversible for each in editor.previews] == ["", ""]
+    wait_for_revision(shop, 1)
+    await editor.run("patch", **WEB, patch=containers({"name": "web", "image": "web:2"}))
+    await editor.run("patch", **WEB, to_revision="previous")
+    await editor.undo(await editor.run("patch", **scale(1)))
+    assert (shop.replicas(), shop.container()["image"]) == (0, "web:1")
+    await editor.undo(*created)
+    assert (shop.get("deployments", "web"), shop.get("services", "web")) == (None, None)
+
+    shop.create(config_map(a="1"))
+    deleted = await editor.run("delete", kind="cm", name="settings")
+    [preview] = editor.previews
+    assert (preview.changes.changes[0].irreversible, "could not list" in notes(preview)) == ("", True)
+    await editor.undo(deleted)
+    assert (shop.data(), plugin.runs) == ({"a": "1"}, 1)
+
+
+async def test_what_the_role_forbids_is_refused_before_the_approval(editor, shop):
+    shop.create(deployment(replicas=0))
+    for tool, arguments in [
+        ("apply", {"manifest": manifest("Role", "reader", "rbac.authorization.k8s.io/v1")}),
+        ("apply", {"manifest": manifest("Widget", "one", "example.com/v1")}),
+        ("delete", {"kind": "rolebinding", "name": "editor"}),
+        ("patch", WEB | {"patch": {"status": {"replicas": 1}}, "subresource": "status"}),
+    ]:
+        assert (await refusal(editor.preview(tool, **arguments))).code == "forbidden"
+    own = await editor.preview("delete", kind="sa", name="editor")
+    assert "own account" in own.changes.changes[0].irreversible
