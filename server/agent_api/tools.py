@@ -31,6 +31,7 @@ from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
 from server.agent_api._plans import PlanTool, authorize_plan
 from server.agent_api._publish_call import publish_call
+from server.agent_api._read_arguments import normalize_read
 from server.agent_api._reads import ReadService
 from server.agent_api._recurring_calls import RecurringCalls
 from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
@@ -43,7 +44,6 @@ from server.agent_api._wrapped import (
     WRAPPED_TOO,
     WrappedProposeTool,
     WrappedQueryTool,
-    normalize_options,
     server_instructions,
 )
 from server.agent_api.arguments import (
@@ -288,7 +288,7 @@ class GatewayTools:
 
     async def _scan_for_tokens(self, arguments: Mapping[str, Any], call: IncomingToolCall) -> Mapping[str, Any]:
         """Values decoded from JSON strings are scanned again, because escapes could have hidden a token."""
-        decoded = {name: value for name, value in arguments.items() if value is not call.arguments[name]}
+        decoded = {name: value for name, value in arguments.items() if value is not call.arguments.get(name)}
         await self.gateway.refuse_leaked_tokens(call.name, decoded)
         return arguments
 
@@ -382,7 +382,7 @@ class GatewayTools:
     async def _handle_read_call(self, query: WrappedQueryTool, call: IncomingToolCall) -> ResultModel:
         assert self.reads is not None, "queries are offered together with reads"
         capability = await self.gateway.identify_caller(call.caller, call.name, "")
-        place, arguments = query.request(await self._scan_for_tokens(normalize_options(call.arguments), call))
+        place, arguments = query.request(await self._scan_for_tokens(normalize_read(query, call.arguments), call))
         return await self.reads.answer(capability, query.grant, place, query.operation, arguments)
 
     async def _handle_status_query(self, call: IncomingToolCall) -> ResultModel:
