@@ -96,8 +96,7 @@ WITH RECURSIVE me AS (
 )
 SELECT json_build_object(
   'kind', relkind, 'root', {_name("me.root")}, 'is_on_path', pg_table_is_visible(me.oid),
-  'has_row_security', relrowsecurity,
-  'heirs', ARRAY(SELECT {_name("below.oid")} FROM below WHERE below.oid <> me.oid AND me.relkind = 'r'),
+  'has_row_security', relrowsecurity, 'is_inherited', relkind = 'r' AND (SELECT count(*) FROM below) > 1,
   'rights', ARRAY(
     SELECT r FROM unnest(ARRAY['select', 'insert', 'update', 'delete']) r
     WHERE has_table_privilege($4::name, me.oid, r)
@@ -253,8 +252,7 @@ class PostgresqlCatalog(Catalog):
             triggers=(*map(_trigger, found["triggers"]), *map(_rule, found["rules"])),
             rights=frozenset(found["rights"]),
             has_row_security=found["has_row_security"],
-            is_inherited=bool(found["heirs"]),
-            heirs=tuple(quoted(*each) for each in found["heirs"]),
+            is_inherited=found["is_inherited"],
             checks=tuple(Check(**each) for each in found["checks"]),
             expression_indexes=tuple(ExpressionIndex(**each) for each in found["expression_indexes"]),
             policies=_conditions(found["writer_policies"]),

@@ -113,7 +113,7 @@ class SqliteSession(Session):
         await self.driver.executescript(f"PRAGMA foreign_keys = ON; BEGIN {'IMMEDIATE' if is_writer else 'DEFERRED'}")
         if not is_writer:
             self._is_reader = True
-            await self.driver.set_authorizer(self._authorize_reader)
+            await self.driver.set_authorizer(self.authorize_reader)
 
     async def end(self) -> bool:
         """Interrupt a running statement. Closing the connection then rolls back."""
@@ -138,7 +138,8 @@ class SqliteSession(Session):
             if _mentions(text, table) and (is_natural or all(_mentions(text, part) for part in column)):
                 raise Rejected("permission_denied", f"Part of {table} is left out, so join it with ON.")
 
-    def _authorize_reader(self, action: int, first: str | None, second: str | None, *_: str | None) -> int:
+    def authorize_reader(self, action: int, first: str | None, second: str | None, *_: str | None) -> int:
+        """Decide about one step of a statement that SQLite is compiling."""
         name = (first or "").lower()
         if action == sqlite3.SQLITE_READ and self.reads_markers:
             is_allowed = name == MARKER_TABLE

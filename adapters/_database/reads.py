@@ -12,9 +12,13 @@ from pydantic import BaseModel, Field
 from sqlglot import Dialect, TokenType
 from sqlglot.errors import SqlglotError
 
+from adapters._database import reads_diagnostics, reads_policies
 from adapters._database.connection import Database
-from adapters._database.connection_session import Row, Session
+from adapters._database.connection_session import Row, Rows, Session
 from adapters._database.connection_sqlite import SqliteSession
+from adapters._database.masks import with_pseudonyms
+from adapters._database.reads_diagnostics import Explain
+from adapters._database.reads_screening import require_screened
 from execution.api._connector import Call, Read
 from execution.api.model import Rejected
 
@@ -24,26 +28,91 @@ _FETCH_CHARS_MAX: Final = 20_000_000
 _SQL_CHARS_MAX: Final = 100_000
 _CUT: Final = "[cut]"
 _QUERY_TOKENS: Final = (TokenType.SELECT, TokenType.VALUES, TokenType.TABLE, TokenType.L_PAREN)
-_ONLY_QUERIES: Final = "This tool runs one SELECT. To change rows, use the propose tool."
+_ONLY_QUERIES: Final = "This tool runs one SELECT, EXPLAIN or SHOW. To change rows, use the propose tool."
 _LEFT_OUT: Final = "Some tables and columns are left out. Name the columns instead of *; the schema tool lists them."
+_MASKED: Final = (
+    "Masked: {}. Each value is a text pseudonym. Equal values have equal pseudonyms, so joins and groups work, but a "
+    "real value or a pattern matches nothing."
+)
 
 
 class Query(BaseModel):
     """The arguments of a read."""
 
-    sql: str = Field(min_length=1, max_length=_SQL_CHARS_MAX, description="One SELECT, with literal values.")
+    sql: str = Field(
+        min_length=1, max_length=_SQL_CHARS_MAX, description="One SELECT, EXPLAIN or SHOW, with literal values."
+    )
 
 
 async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
-    """Return the query's first rows, and say if there are more."""
-    settings = call.client.settings
-    open_rows = _sqlite_rows if settings.is_sqlite else _postgresql_rows
+    """Return the statement's first rows. Say if there are more, or if masks or row security affect them."""
+    database = call.client
+    explain = reads_diagnostics.parse_explain(call.args.sql, is_sqlite=database.settings.is_sqlite)
+    sql = explain.statement if explain else call.args.sql
     try:
-        async with call.client.reading() as session, aclosing(open_rows(session, call.args.sql)) as rows:
-            return await _bounded_result(await anext(rows), rows, settings.read_rows_max)
+        if reads_diagnostics.is_show(sql) and not explain:
+            return await _listed(database, *await reads_diagnostics.show(database, sql))
+        if explain and explain.is_write and not database.settings.is_sqlite:
+            return await _listed(database, await reads_diagnostics.explain_write(database, explain), [])
+        async with database.reading() as session:
+            return await _read(session, sql, explain)
     except Rejected as error:
-        advice = _advice(error, call.args.sql, has_hidden=bool(settings.leave_out))
+        advice = _advice(error, sql, has_hidden=bool(database.settings.leave_out), is_diagnostic=explain is not None)
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
+
+
+async def _read(session: Session, sql: str, explain: Explain | None) -> dict[str, Any]:
+    """Run a query as it is. If it is denied, it may be using a masked column, so run it with pseudonyms."""
+    try:
+        return await _run(session, sql, explain, [])
+    except Rejected as error:
+        is_denied = error.code == "permission_denied" or "is prohibited" in error.message
+        masked = await with_pseudonyms(session, sql) if is_denied else None
+        if masked is None:
+            raise
+    note = _MASKED.format(", ".join(masked.columns))
+    try:
+        return await _run(session, masked.sql, explain, [note], is_screened=session.settings.is_sqlite)
+    except Rejected as error:
+        if error.code not in ("invalid_sql", "invalid_value"):
+            raise
+        raise Rejected(error.code, f"{error.message} Left-out columns cannot be read. {note}") from None
+
+
+async def _run(
+    session: Session, sql: str, explain: Explain | None, notes: list[str], *, is_screened: bool = False
+) -> dict[str, Any]:
+    is_sqlite = session.settings.is_sqlite
+    async with reads_policies.naming_failed_policies(session, sql):
+        if not is_sqlite and (explain is None or explain.runs_statement):
+            await session.run(
+                f"DECLARE checked NO SCROLL CURSOR FOR {sql}"
+            )  # accepts only one query that does not write
+        if not is_screened:
+            await require_screened(session, sql)
+        if is_sqlite:
+            source = _sqlite_rows(session, explain.of(sql) if explain else sql)
+        elif explain:
+            source = _rows_of(await session.run(explain.of(sql)))
+        else:
+            source = _postgresql_rows(session, sql)
+        async with aclosing(source) as rows:
+            result = await _bounded_result(await anext(rows), rows, session.settings.read_rows_max)
+    return _with_notes(result, [*notes, *await reads_policies.row_security_notes(session)])
+
+
+async def _listed(database: Database, found: Rows, notes: Sequence[str]) -> dict[str, Any]:
+    async with aclosing(_rows_of(found)) as rows:
+        return _with_notes(await _bounded_result(await anext(rows), rows, database.settings.read_rows_max), notes)
+
+
+def _with_notes(result: dict[str, Any], notes: Sequence[str]) -> dict[str, Any]:
+    return result | {"note": " ".join(notes)} if notes else result
+
+
+async def _rows_of(found: Rows) -> AsyncGenerator[Row, None]:
+    for row in (found.columns, *found.rows):
+        yield row
 
 
 async def _bounded_result(columns: Row, rows: AsyncGenerator[Row, None], rows_max: int) -> dict[str, Any]:
@@ -68,11 +137,7 @@ async def _bounded_result(columns: Row, rows: AsyncGenerator[Row, None], rows_ma
 
 
 async def _postgresql_rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
-    """Yield the column names and then the rows. A cursor accepts only one query that does not write.
-
-    The first cursor checks the agent's own text without running it. The second cuts long values on the server.
-    """
-    await session.run(f"DECLARE checked NO SCROLL CURSOR FOR {sql}")
+    """Yield the column names of the cursor `checked`, and then the rows of a second one, which cuts long values."""
     columns = (await session.run("FETCH 0 FROM checked")).columns
     if not columns:
         raise Rejected("invalid_sql", "The query returns no columns.")
@@ -137,10 +202,10 @@ def _without_semicolon(sql: str) -> str:
     return sql.rstrip("; \t\r\n")
 
 
-def _advice(error: Rejected, sql: str, *, has_hidden: bool) -> str:
+def _advice(error: Rejected, sql: str, *, has_hidden: bool, is_diagnostic: bool) -> str:
     with suppress(SqlglotError):
         kinds = [token.token_type for token in Dialect.get_or_raise("postgres").tokenize(sql)]
-        if kinds and kinds[0] not in (*_QUERY_TOKENS, TokenType.WITH):
+        if kinds and kinds[0] not in (*_QUERY_TOKENS, TokenType.WITH, TokenType.SHOW) and not is_diagnostic:
             return _ONLY_QUERIES
     if error.code == "read_only" or "data-modifying" in error.message:
         return _ONLY_QUERIES
@@ -151,7 +216,7 @@ SQL_READ: Final = Read(
     "sql",
     run_query,
     summary=(
-        "Run one SELECT on the database. It needs no approval and cannot change anything. Every value is exact text, "
+        "Run one SELECT, EXPLAIN or SHOW. It needs no approval and cannot change anything. Every value is exact text, "
         "or null. A long result is cut, and then has `truncated`."
     ),
     arguments=Query,

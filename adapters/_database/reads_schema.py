@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from adapters._database.connection import Database
 from adapters._database.connection_session import Session
 from adapters._database.reads import RESULT_BYTES_MAX, json_size
-from adapters._database.settings import SQLITE_SCHEMA
+from adapters._database.settings import SQLITE_SCHEMA, Settings
 from adapters._database.setup_survey import SQLITE_TABLES, USER_SCHEMAS
 from execution.api._connector import Call, Read
 
@@ -44,6 +44,7 @@ SELECT json_strip_nulls(json_build_object(
     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND has_column_privilege(c.oid, attnum, 'SELECT')),
   'left_out', (SELECT json_agg(attname ORDER BY attnum) FROM pg_attribute
     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND NOT has_column_privilege(c.oid, attnum, 'SELECT')),
+  'schema', (SELECT nspname FROM pg_namespace WHERE oid = relnamespace), 'table', relname,
   'constraints', (SELECT json_agg(left(pg_get_constraintdef(oid, true), {_TEXT_CHARS_MAX})
       ORDER BY contype <> 'p', conname)
     FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'u', 'f', 'c', 'x') AND conparentid = 0),
@@ -111,7 +112,16 @@ async def _table_names(session: Session) -> dict[str, str]:
 
 async def _postgresql_details(session: Session, chosen: dict[str, str]) -> list[dict[str, Any]]:
     result = await session.run(_POSTGRESQL_DETAILS, ["{" + ",".join(chosen) + "}"])
-    return [json.loads(text) for (text,) in result.rows]
+    tables = [json.loads(text) for (text,) in result.rows]
+    return [_with_masks(session.settings, (table.pop("schema"), table.pop("table")), table) for table in tables]
+
+
+def _with_masks(settings: Settings, name: tuple[str, str], table: dict[str, Any]) -> dict[str, Any]:
+    """List the masked columns apart from those that are only left out, and drop the empty fields."""
+    hidden = table.get("left_out", ())
+    masked = [column for column in hidden if settings.masks(*name, column)]
+    table = table | {"left_out": [column for column in hidden if column not in masked], "masked": masked}
+    return {key: value for key, value in table.items() if value}
 
 
 async def _sqlite_details(session: Session, chosen: dict[str, str]) -> list[dict[str, Any]]:
@@ -129,7 +139,7 @@ async def _sqlite_details(session: Session, chosen: dict[str, str]) -> list[dict
             "unique_indexes": [str(sql) for _, _, sql in parts if str(sql).startswith("CREATE UNIQUE")],
             "triggers": [trigger for kind, trigger, _ in parts if kind == "trigger"],
         }
-        tables.append({key: value for key, value in table.items() if value})
+        tables.append(_with_masks(session.settings, (SQLITE_SCHEMA, name), table))
     return tables
 
 

@@ -36,6 +36,7 @@ class Settings(BaseModel):
     )
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
+    mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
     all_rows: bool = Field(default=False, description="Setup adds row security policies for the two logins.")
     policy_settings: tuple[str, ...] = Field(default=(), description="Each is NAME=VALUE, for row security policies.")
     confirmed_publications: tuple[str, ...] = Field(
@@ -52,6 +53,8 @@ class Settings(BaseModel):
             raise ValueError("set either url (PostgreSQL) or path (SQLite)")
         if self.path and not Path(self.path).is_absolute():
             raise ValueError("path must be absolute")
+        if not set(self.mask) <= set(self.leave_out):
+            raise ValueError("each name in mask must be in leave_out too; set both with `remit wrap --mask`")
         if self.url and not (self.reader and self.writer):
             raise ValueError("set reader and writer to the names of two logins")
         if not all(map(POLICY_SETTING.fullmatch, self.policy_settings)):
@@ -81,6 +84,11 @@ class Settings(BaseModel):
             return name[0] == self.marker_schema or not prefixes.isdisjoint(self.leave_out)
         hidden = {entry.lower() for entry in (*self.leave_out, f"{SQLITE_SCHEMA}.{MARKER_TABLE}")}
         return any(prefix.lower() in hidden for prefix in prefixes)
+
+    def masks(self, schema: str, table: str, column: str) -> bool:
+        """Return whether reads get a pseudonym of this left-out column, and approvers its value."""
+        name = f"{schema}.{table}.{column}"
+        return name.lower() in map(str.lower, self.mask) if self.is_sqlite else name in self.mask
 
     def describe(self) -> str:
         """Name the database for approvers."""

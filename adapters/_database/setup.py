@@ -17,9 +17,11 @@ from adapters._database import setup_logins, setup_sql
 from adapters._database.connection_postgresql import CONNECTION_DEFAULTS
 from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.setup_check import READER_RIGHTS, name_list, reader_problem
+from adapters._database.setup_copies import postgresql_data_flow, sqlite_data_flow
 from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
 from adapters._database.setup_exposure import EXPOSURES, exposure_warnings
-from adapters._database.setup_leave_out import all_names, with_leave_out
+from adapters._database.setup_leave_out import all_names, with_leave_out, without_missing_names
+from adapters._database.setup_masks import mask_statements, privacy_notes
 from adapters._database.setup_needs import Needs
 from adapters._database.setup_replication import PUBLICATIONS, replication_warning
 from adapters._database.setup_row_security import SECURED_TABLES, RowSecurity, with_row_choices
@@ -62,6 +64,7 @@ class Request:
     ask_password: Callable[[str], str | None]
     leave_out: Sequence[str] = ()
     include: Sequence[str] = ()
+    mask: Sequence[str] = ()
     logins: Sequence[tuple[str, str | None]] = ()
     is_for_administrator: bool = False
     all_rows: bool | None = None
@@ -121,13 +124,17 @@ def _sqlite_plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan
     if request.saved and request.saved.path != str(path) and not has_marker:
         raise _other_database(request.saved)
     settings = (request.saved or Settings(path=str(path))).model_copy(update={"path": str(path)})
-    settings = with_leave_out(settings, relations, request.leave_out, request.include)
+    flow = sqlite_data_flow(file)
+    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
     _refuse_journal(settings, relations)
     notes = _describe_tables(settings, relations) + _describe_leave_out(settings, relations)
+    notes += privacy_notes(settings, flow.types)
+    settings = without_missing_names(settings, relations)
     if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):
         raise sqlite3.OperationalError("the file or its folder is read-only")
     notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
     statements = [] if has_marker else setup_sql.marker_statements(settings)
+    statements += mask_statements(settings, request.saved, flow.types)
 
     def run_all(script: Sequence[str]) -> None:
         if statements:
@@ -161,7 +168,8 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
     has_marker = any((each.schema, each.name) == (settings.marker_schema, MARKER_TABLE) for each in relations)
     if request.saved and request.saved.url != settings.url and not has_marker:
         raise _other_database(request.saved)
-    settings = with_leave_out(settings, relations, request.leave_out, request.include)
+    flow = postgresql_data_flow(owner)
+    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
     settings = with_row_choices(settings, request.all_rows, request.policy_settings)
     publications = tuple(name for (name,) in owner.execute(PUBLICATIONS))
     if request.are_subscribers_ready:
@@ -181,8 +189,9 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
     if is_own:
         statements += setup_sql.grant_statements(settings, relations)
     grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
-    statements += [*grants, *policies]
+    statements += [*grants, *policies, *mask_statements(settings, request.saved, flow.types)]
     notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations) + access_notes + login_notes
+    notes += privacy_notes(settings, flow.types)
     if functions := definer_functions(owner, "public" if is_own else settings.reader):
         notes.append(
             f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
@@ -334,6 +343,7 @@ def _describe_leave_out(settings: Settings, relations: Sequence[Relation]) -> li
     names = all_names(relations)
     known = {".".join(name).lower() for name in names}
     outermost = (name for name in names if settings.hides(*name) and (len(name) == 1 or not settings.hides(*name[:-1])))
+    outermost = (name for name in outermost if ".".join(name) not in settings.mask)
     notes = []
     if hidden := name_list(".".join(name[1:] if settings.is_sqlite else name) for name in outermost):
         notes.append(f"Left out: {hidden}. To change that, use --leave-out NAME or --include NAME.")

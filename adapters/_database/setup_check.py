@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from adapters._database.connection import Database
 from adapters._database.settings import MARKER_TABLE, Settings
-from adapters._database.setup_leave_out import looks_secret
 from adapters._database.setup_survey import USER_SCHEMAS
 from execution.api.model import Rejected
 
@@ -28,10 +27,6 @@ UNION SELECT 'read', nspname, relname, attname FROM tables JOIN pg_attribute ON 
   WHERE attnum > 0 AND NOT attisdropped AND has_column_privilege(role, oid, attnum, 'SELECT')
 ORDER BY 1, 2, 3, 4
 """  # noqa: S608 - only a constant is inserted
-_SQLITE_COLUMNS: Final = """
-SELECT 'read', 'main', m.name, c.name FROM sqlite_master m, pragma_table_xinfo(m.name) c
-WHERE m.type = 'table' AND m.rootpage > 0
-"""
 
 
 def reader_problem(settings: Settings, rights: Sequence[tuple[Any, ...]]) -> Rejected | None:
@@ -55,22 +50,16 @@ async def check(client: Database) -> None:
     async with client.writing() as session:
         try:
             await session.run(f"SELECT key FROM {settings.marker} LIMIT 0")  # noqa: S608 - the name is quoted
-            columns = await session.run(_SQLITE_COLUMNS) if settings.is_sqlite else None
         except Rejected as error:
             fix = "Run `remit wrap NAME --database URL` again."
             raise Rejected(
                 "marker_missing", f"The table {MARKER_TABLE} cannot be used: {error.message} {fix}"
             ) from None
-    if columns is None:
+    if not settings.is_sqlite:
         async with client.reading() as session:
             columns = await session.run(READER_RIGHTS, [settings.reader])
         if problem := reader_problem(settings, columns.rows):
             raise Rejected(problem.code, f"{problem.message} Revoke those rights.")
-    included = {entry.rpartition(".")[2] for entry in settings.include}
-    readable = [name for _, *name in columns.rows if not settings.hides(*name)]
-    if new := [".".join(name) for name in readable if looks_secret(name[2]) and name[2] not in included]:
-        fix = "Run `remit wrap NAME --database URL` again to leave that out, or with --include to keep it."
-        raise Rejected("secret_column_readable", f"Agents can read {name_list(new)}. {fix}")
 
 
 def name_list(names: Iterable[str]) -> str:

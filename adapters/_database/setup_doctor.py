@@ -5,6 +5,7 @@ from __future__ import annotations
 from adapters._database import setup_check
 from adapters._database.connection import Database
 from adapters._database.connection_session import Session
+from adapters._database.privacy_check import privacy_warnings
 from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
 from adapters._database.setup_exposure import EXPOSURES, exposure_warnings
 from adapters._database.setup_needs import Needs
@@ -17,9 +18,10 @@ async def check(client: Database) -> list[Rejected]:
     """Raise Rejected or Unavailable if the database cannot be used, and otherwise return the warnings."""
     await setup_check.check(client)
     if client.settings.is_sqlite:
-        return []
+        return await privacy_warnings(client)
     async with client.reading() as session:
-        return await _warnings(session)
+        warnings = await _warnings(session)
+    return warnings + await privacy_warnings(client)
 
 
 async def _warnings(session: Session) -> list[Rejected]:

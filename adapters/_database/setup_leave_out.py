@@ -2,55 +2,62 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
-from typing import Final
 
+from adapters._database.column_types import Types
+from adapters._database.secret_names import looks_secret as looks_secret
 from adapters._database.settings import Settings
+from adapters._database.setup_copies import DataFlow
 from adapters._database.setup_survey import Relation
 from adapters._database.setup_url import SetupError
 
-_SECRET_NAME: Final = re.compile(
-    r"(^|_)(pass(words?|wd|phrase|code|hash)?|password(hash|salt|digest)|pwd?|secrets?|token|salt|credentials?|otp|totp"
-    r"|(api|access|secret|private|signing|encryption|session|auth|activation)_?key|(recovery|backup)_codes?|cvv|cvc)"
-    r"\d*($|_)"
-)
-_HARMLESS_NAME: Final = re.compile(
-    r"^(is|has|must|needs?|requires?)_|_(at|on|id|date|time|count|type|rate|enabled|required|expires|expiry|changed)$"
-)
 _Name = tuple[str, ...]
 
 
-def looks_secret(column: str) -> bool:
-    """Return whether a column is named like a password, a token or a key."""
-    words = re.sub(r"[\W_]+", "_", re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", column)).lower()
-    return bool(_SECRET_NAME.search(words)) and not _HARMLESS_NAME.search(words)
-
-
 def with_leave_out(
-    settings: Settings, relations: Sequence[Relation], leave_out: Sequence[str], include: Sequence[str]
+    settings: Settings,
+    relations: Sequence[Relation],
+    leave_out: Sequence[str],
+    include: Sequence[str],
+    mask: Sequence[str] = (),
+    flow: DataFlow | None = None,
 ) -> Settings:
     """Add the operator's choices, the columns that look secret, and whatever would reveal either of them."""
+    flow = flow or DataFlow()
     tables = [each for each in relations if each.is_offered]
     names = all_names(tables)
     to_hide = {".".join(name) for word in leave_out for name in _resolve(word, names, "--leave-out")}
     to_show = [name for word in include for name in _resolve(word, names, "--include")]
-    included = (set(settings.include) | set(map(".".join, to_show))) - to_hide
-    hidden = (set(settings.leave_out) | to_hide) - included
+    to_mask = {".".join(name) for word in mask for name in _resolve_mask(word, tables)} - to_hide
+    included = (set(settings.include) | set(map(".".join, to_show))) - to_hide - to_mask
+    hidden = (set(settings.leave_out) | to_hide | to_mask) - included
+    masked = (set(settings.mask) | to_mask) - included - to_hide
+    offered = set(names)
     while True:
         settings = settings.model_copy(update={"leave_out": tuple(sorted(hidden)), "include": tuple(sorted(included))})
-        implied = {
-            ".".join(name) for table in tables for name in _implied(settings, table) if not settings.hides(*name)
-        }
+        found = [name for table in tables for name in _implied(settings, table, flow.types)]
+        found += [name for name in flow.copies(settings) if name in offered]
+        implied = {".".join(name) for name in found if not settings.hides(*name)}
         if implied <= included:
             break
         hidden |= implied - included
     if blocked := next((name for name in to_show if settings.hides(*name)), None):
         problem = f"{'.'.join(blocked)} is left out by --leave-out, or as part of its table or schema."
         raise SetupError("usage", problem, "Include that too, or remove --include.")
-    return settings
+    usable = {".".join(name) for name in names if not settings.hides(*name[:2])}
+    if to_mask and not to_mask & usable:
+        raise SetupError("usage", f"The table of {min(to_mask)} is left out.", "Include it, or remove --mask.")
+    return settings.model_copy(update={"mask": tuple(sorted(masked & usable))})
+
+
+def without_missing_names(settings: Settings, relations: Sequence[Relation]) -> Settings:
+    """Forget the left-out names that SQLite no longer has. Until then, reads assume that they were renamed."""
+    known = {".".join(name).lower() for name in all_names(relations)}
+    return settings.model_copy(
+        update={"leave_out": tuple(each for each in settings.leave_out if each.lower() in known)}
+    )
 
 
 def all_names(relations: Sequence[Relation]) -> list[_Name]:
@@ -71,11 +78,20 @@ def _resolve(word: str, names: Sequence[_Name], option: str) -> list[_Name]:
         if found := {name for name, spelling in spellings if fnmatchcase(spelling, pattern)}:
             return [name for name in found if name[:-1] not in found and name[:-2] not in found]
     close = get_close_matches(word, [".".join(name[1:] or name) for name in names], n=1)
-    fix = f'Did you mean "{close[0]}"?' if close else "Use SCHEMA, TABLE or TABLE.COLUMN."
-    raise SetupError("usage", f'{option} "{word}" matches no schema, table or column.', fix)
+    kinds = "column of a table" if option == "--mask" else "schema, table or column"
+    forms = "COLUMN or TABLE.COLUMN" if option == "--mask" else "SCHEMA, TABLE or TABLE.COLUMN"
+    fix = f'Did you mean "{close[0]}"?' if close else f"Use {forms}."
+    raise SetupError("usage", f'{option} "{word}" matches no {kinds}.', fix)
 
 
-def _implied(settings: Settings, table: Relation) -> Iterator[_Name]:
+def _resolve_mask(word: str, tables: Sequence[Relation]) -> list[_Name]:
+    """Match columns of tables. A view or a partition that shows a masked column is left out instead."""
+    stored = [table for table in tables if not table.sources and not table.parents]
+    names = [name for name in all_names(stored) if len(name) == 3]
+    return _resolve(word, names, "--mask")
+
+
+def _implied(settings: Settings, table: Relation, types: Types) -> Iterator[_Name]:
     """A partition holds its parent's columns, and a view reads its tables with its owner's rights."""
     if any(settings.hides(*source) for source in (*table.parents, *table.sources)):
         yield (table.schema, table.name)
@@ -85,5 +101,6 @@ def _implied(settings: Settings, table: Relation) -> Iterator[_Name]:
         name = (table.schema, table.name, column)
         inherited = [(*parent, column) for parent in table.parents]
         is_included = any(".".join(each) in settings.include for each in inherited)
-        if any(settings.hides(*each) for each in inherited) or (looks_secret(column) and not is_included):
+        is_secret = looks_secret(column, table.name, types.get((table.schema, table.name)))
+        if any(settings.hides(*each) for each in inherited) or (is_secret and not is_included):
             yield name

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import groupby
 
+from adapters._database.masks import mask_removal
 from adapters._database.settings import MARKER_TABLE, Settings, literal, quoted
 from adapters._database.setup_survey import Relation
 
@@ -108,7 +109,7 @@ def _column_grants(settings: Settings, table: Relation) -> list[str]:
 
 def removal_statements(settings: Settings) -> list[str]:
     """Remove everything that setup created."""
-    statements = [f"DROP TABLE IF EXISTS {settings.marker}"]
+    statements = [*mask_removal(settings), f"DROP TABLE IF EXISTS {settings.marker}"]
     if settings.is_sqlite:
         return statements
     statements.append(f"DROP SCHEMA IF EXISTS {quoted(settings.marker_schema)}")

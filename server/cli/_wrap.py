@@ -32,7 +32,17 @@ if TYPE_CHECKING:
     from server.wrapping._source import ToolSource
 
 _CONNECTOR_OPTIONS: Final = {
-    "database": ("leave_out", "include", "reader", "writer", "print_sql", "all_rows", "setting", "subscribers_have"),
+    "database": (
+        "leave_out",
+        "include",
+        "mask",
+        "reader",
+        "writer",
+        "print_sql",
+        "all_rows",
+        "setting",
+        "subscribers_have",
+    ),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }
 Words = list[str] | None
@@ -77,6 +87,9 @@ _LeaveOutOption = Annotated[
 ]
 _IncludeOption = Annotated[
     Words, typer.Option(metavar="NAME", help="With --database: show something that is left out. Repeatable.")
+]
+_MaskOption = Annotated[
+    Words, typer.Option(metavar="COLUMN", help="With --database: give agents a pseudonym of TABLE.COLUMN. Repeatable.")
 ]
 _ReaderOption = Annotated[
     str | None,
@@ -187,6 +200,7 @@ def wrap(
     database: _DatabaseOption = None,
     leave_out: _LeaveOutOption = None,
     include: _IncludeOption = None,
+    mask: _MaskOption = None,
     reader: _ReaderOption = None,
     writer: _WriterOption = None,
     print_sql: _PrintSqlOption = False,
@@ -269,6 +283,7 @@ def _wrap_database(given: SimpleNamespace) -> None:
         target=given.database,
         leave_out=given.leave_out or (),
         include=given.include or (),
+        mask=given.mask or (),
         reader=given.reader,
         writer=given.writer,
         print_sql=given.print_sql,

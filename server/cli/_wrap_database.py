@@ -33,7 +33,7 @@ CONNECTOR: Final = "database"
 _PASSWORDS: Final = ("reader_password", "writer_password")
 _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
-    *("leave_out", "include"),
+    *("leave_out", "include", "mask"),
     *("all_rows", "policy_settings", "confirmed_publications"),
 )
 _ROW_CHOICES: Final = """
@@ -56,6 +56,7 @@ class DatabaseOptions:
     reader: str | None
     writer: str | None
     print_sql: bool
+    mask: Sequence[str] = ()
     all_rows: bool | None = None
     policy_settings: Sequence[str] = ()
     subscribers_have: str | None = None
@@ -77,6 +78,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             ask_password=_ask_password,
             leave_out=options.leave_out,
             include=options.include,
+            mask=options.mask,
             logins=_existing_logins(options),
             is_for_administrator=options.print_sql,
             all_rows=options.all_rows,

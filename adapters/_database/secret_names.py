@@ -1,0 +1,99 @@
+"""Guesses from names and types which columns hold secrets or personal data. It never looks at a value."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from adapters._database.settings import Settings
+
+_KEY_PURPOSES: Final = (
+    "api|access|secret|private|priv|signing|signature|encryption|session|auth|activation|hmac|master|client|consumer"
+    "|webhook|recovery|reset|verification|confirmation|license|stream|shared|integration|service|mfa|2fa|factor"
+    "|invite|unlock"
+)
+_CODE_PURPOSES: Final = (
+    "recovery|backup|scratch|auth|authorization|authentication|verification|confirmation|activation|reset|login"
+    "|access|device|security|mfa|2fa|factor"
+)
+_SECRET_COLUMN: Final = re.compile(
+    r"(^|_)(pass(words?|wd|phrase|code|hash)?|password(hash|salt|digest)|pwd?|secrets?|tokens?|salt|credentials?"
+    r"|[th]?otp|jwt|cvv|cvc|dsn|(en)?crypted|ciphertext|(access|refresh|auth|api)token|(client|app)secret"
+    rf"|({_KEY_PURPOSES})_?keys?|({_CODE_PURPOSES})_codes?|(mfa|2fa|factor)_seed|key_(hash|digest|auth)|hashed_key"
+    r"|(remember|reset|activation|session)_(digest|hash)|code_verifier|session_data|connection_string|database_url"
+    r"|authorization(_header)?$|request_headers)"
+    r"\d*($|_)"
+)
+_HARMLESS_COLUMN: Final = re.compile(
+    r"^(is|has|must|needs?|requires?|num|max|min)_|(^|_)public_key$"
+    r"|_(at|on|ids?|date|time|count|type|rate|enabled|required|expires|expiry|changed|status|state|method|algorithm"
+    r"|length|limit|usage|used|version|name|scopes?|endpoint|policy|provider|prefix)$|token_ur[il]$"
+)
+_SECRET_TABLE: Final = re.compile(
+    r"(keys?|tokens?|secrets?|credentials?|sessions?|passwords?|authenticators?|verifications?|confirmations?)$"
+    r"|(^|_)([th]?otps?|mfa|2fa|(second|two)_?factors?|session|password|vault|nonces?)(_|$)"
+    rf"|oauth.*(grants?|codes?)$|({_CODE_PURPOSES})_?codes?$|(^|_)(invites?|invitations?)$"
+)
+_VARIABLES_TABLE: Final = re.compile(r"(^|_)(ci|env|environment)_(\w+_)?variables?$")
+_PLAIN_COLUMN: Final = re.compile(
+    r"(\w+_)?(hash|digest|seed)|(hashed_|raw_|bin_|user_)?(key|value|code)|(key_)?data|payload|content|sess|sid|nonce"
+    r"|parent"
+)
+_SESSION_TABLE: Final = re.compile(r"(^|_)sessions?(_activations?|_store)?$")
+_LOGIN_SESSION_COLUMN: Final = re.compile(r"expir|last_activity|payload")
+_SECRET_NUMBER: Final = re.compile(r"(^|_)([th]?otp|cvv|cvc|passcode|password|secret|token|code)$")
+_NUMBER_TYPE: Final = re.compile(r"((tiny|small|medium|big)?int(eger|\d)?|numeric|decimal)\b")
+_VALUELESS_TYPE: Final = re.compile(r"(bool(ean)?|date(time)?|time(stamp)?(tz)?|interval|real|double|float\d?|enum)\b")
+_PERSONAL_COLUMN: Final = re.compile(
+    r"(^|_)(e_?mail(_address)?|(tele)?phone(_number)?|mobile|(first|last|full|given|family|middle|legal)_?name|surname"
+    r"|birth_?(date|day)|date_of_birth|dob|ssn|passport(_number)?|(tax|national)_(id|number)|iban|card_number"
+    r"|address(_line)?_?\d?|street|ip)$"
+)
+
+
+def words(name: str) -> str:
+    """Return a name in lower case, with one underscore between its words."""
+    return re.sub(r"[\W_]+", "_", re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name)).lower()
+
+
+def can_hold_text(type_name: str) -> bool:
+    """Return False for flags, times, numbers and enums. An unknown type can hold anything."""
+    return not (_VALUELESS_TYPE.match(type_name.lower()) or _NUMBER_TYPE.match(type_name.lower()))
+
+
+def looks_secret(column: str, table: str = "", types: Mapping[str, str] | None = None) -> bool:
+    """Return whether a column seems to hold a password, a token or a key. `types` has all of the table's columns."""
+    types = types or {}
+    name = words(column)
+    type_name = types.get(column, "").lower()
+    if _VALUELESS_TYPE.match(type_name) or (_NUMBER_TYPE.match(type_name) and not _SECRET_NUMBER.search(name)):
+        return False
+    if _SECRET_COLUMN.search(name) and not _HARMLESS_COLUMN.search(name):
+        return True
+    if _SECRET_TABLE.search(words(table)) and _PLAIN_COLUMN.fullmatch(name):
+        return True
+    if _VARIABLES_TABLE.search(words(table)):
+        return name == "value"
+    return bool(_SESSION_TABLE.search(words(table))) and type_name != "uuid" and _is_session_key(name, types)
+
+
+def _is_session_key(name: str, types: Mapping[str, str]) -> bool:
+    """A login session's ID is the value of its cookie, unless the table has a token for that."""
+    if name != "id":
+        return name == "session_id"
+    others = [words(column) for column in types]
+    return any(map(_LOGIN_SESSION_COLUMN.search, others)) and not any(map(_SECRET_COLUMN.search, others))
+
+
+def is_unreviewed_secret(settings: Settings, name: tuple[str, str, str], types: Mapping[str, str]) -> bool:
+    """Return whether a column looks secret, although the settings neither leave it out nor include it."""
+    _, table, column = name
+    if not looks_secret(column, table, types) or settings.hides(*name):
+        return False
+    return ".".join(name).lower() not in map(str.lower, settings.include)
+
+
+def looks_personal(column: str, type_name: str = "") -> bool:
+    """Return whether a column is named like a person's name, address or identifier."""
+    return bool(_PERSONAL_COLUMN.search(words(column))) and not type_name.lower().startswith(("bool", "enum"))

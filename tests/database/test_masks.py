@@ -1,0 +1,92 @@
+"""`remit wrap --mask`: agents get pseudonyms, and approvers get the values."""
+
+import hashlib
+
+import pytest
+
+from adapters._database.connection import Database
+from adapters._database.masks import PSEUDONYM
+from adapters._database.settings import Settings
+from server.configuration.loader import load_config
+from server.intents.places import validated_places
+from tests.connectors import connector_home
+from tests.database.test_reads import query, refusal, schema
+from tests.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
+
+SHOP = """
+CREATE TABLE customer (id integer PRIMARY KEY, name text, email text UNIQUE, phone text, password text);
+CREATE TABLE signup (id integer PRIMARY KEY, email text);
+CREATE VIEW contact AS SELECT email AS address FROM customer;
+INSERT INTO customer VALUES (1, 'Ann', 'ann@real.example', '1', 'x'), (2, 'Bob', NULL, '2', 'x');
+INSERT INTO signup VALUES (1, 'ann@real.example'), (2, 'ann@real.example'), (3, 'eve@real.example');
+"""
+
+
+@pytest.fixture
+def desk(tmp_path):
+    return connector_home(tmp_path / "home")
+
+
+def client_of(desk, db):
+    db.clients.append(Database(validated_places(load_config(desk.home), "shop", Settings)["default"].settings))
+    return db.clients[-1]
+
+
+async def test_pseudonyms_join_and_group_and_no_query_reveals_a_value(db, desk):
+    db.sql(SHOP)
+    notes = (await wrapped(desk, db, "--mask", "email"))["notes"]
+    personal = next(note for note in notes if "personal data" in note)
+    assert "customer.phone" in personal
+    assert "email" not in personal
+    client = client_of(desk, db)
+    qualified = "main.customer" if db.is_sqlite else "public.customer"
+    result = await query(client, f"SELECT customer.* FROM {qualified} ORDER BY id; -- all")
+    assert "customer.email" in result["note"]
+    (_, _, pseudonym, _), bob = result["rows"]
+    assert PSEUDONYM.fullmatch(pseudonym)
+    assert pseudonym[-20:] not in hashlib.sha256(b"ann@real.example").hexdigest()
+    assert bob == ["2", "Bob", None, "2"]
+    joined = "SELECT s.email, count(*) FROM customer c JOIN signup s ON s.email = c.email GROUP BY s.email"
+    for sql, rows in {
+        joined: [[pseudonym, "2"]],
+        f"SELECT id FROM customer WHERE email = '{pseudonym}'": [["1"]],
+        "SELECT id FROM customer WHERE email = 'ann@real.example' OR email LIKE '%@%'": [],
+        "SELECT upper(email) AS name FROM customer WHERE id = 1": [[pseudonym.upper()]],
+        f"WITH customer AS (SELECT email FROM {qualified} WHERE id = 1) SELECT 1 FROM signup WHERE email = ''": [],
+    }.items():
+        assert (await query(client, sql))["rows"] == rows, sql
+    assert (await query(client, f"EXPLAIN {joined}"))["rows"]
+    assert "note" not in await query(client, "SELECT name FROM customer")
+    assert (await schema(client, "customer"))["tables"][0]["masked"] == ["email"]
+    for sql in (
+        "SELECT * FROM contact",
+        "SELECT email, password FROM customer",
+        f"SELECT email, (SELECT max(summary) FROM {client.settings.marker}) FROM customer",
+        "SELECT email, query_to_xml('SELECT email FROM customer', true, true, '') FROM customer",
+    ):
+        assert "real.example" not in (await refusal(client, sql)).message, sql
+    if not db.is_sqlite:
+        assert rows_as(desk, db, "reader", "SELECT email FROM customer") == "denied"
+        db.sql("ALTER TABLE signup ALTER email TYPE varchar(99); ALTER TABLE customer DROP phone")
+    await wrapped(desk, db)
+    assert (await query(client_of(desk, db), joined))["rows"] == [[pseudonym, "2"]]
+
+
+async def test_doctor_notices_a_renamed_masked_column_and_unwrap_removes_the_masks(db, desk):
+    db.sql(SHOP)
+    assert "customer.email" in (await wrap(desk, db, "--mask", "customer.emial")).document["error"]["fix"]
+    await wrapped(desk, db, "--mask", "signup.email")
+    assert await doctors_warnings(desk) == {}
+    db.sql("ALTER TABLE signup RENAME email TO address")
+    await refusal(client_of(desk, db), "SELECT address FROM signup")
+    assert "signup.email" in (await doctors_warnings(desk))["left_out_missing"]
+    await wrapped(desk, db, "--mask", "signup.address", "--mask", "customer.phone")
+    await wrapped(desk, db, "--include", "customer.phone")
+    assert [entry.partition(".")[2] for entry in section(desk)["mask"]] == ["signup.address"]
+    ((address, phone),) = (
+        await query(client_of(desk, db), "SELECT address, phone FROM signup, customer ORDER BY phone LIMIT 1")
+    )["rows"]
+    assert PSEUDONYM.fullmatch(address)
+    assert phone == "1"
+    await unwrap(desk, db)
+    assert traces(db) == []

@@ -1,0 +1,140 @@
+"""What stays out by default: columns that look secret, their copies, and those that appear after setup."""
+
+import sqlite3
+from contextlib import closing
+
+import psycopg
+import pytest
+
+from adapters._database.secret_names import looks_secret
+from adapters._database.setup_copies import postgresql_data_flow, sqlite_data_flow
+from adapters._database.setup_leave_out import with_leave_out
+from adapters._database.setup_survey import postgresql_relations, sqlite_relations
+from tests.database.test_reads import query, refusal
+
+SECRET = """
+api_keys.key authtoken_token.key otp_totp_totpdevice.key user_second_factors.data organizations.hmac_key
+session_activations.session_id django_session.session_data user_api_keys.key_hash mfa_authenticator.data
+users.otp_backup_codes users.remember_digest ci_variables.value oauth2_provider_grant.code flow_state.auth_code
+User.twoFactorBackupCodes integrations.encrypted_properties users.tokens logins.otp:integer refresh_tokens.parent
+"""
+READABLE = """
+users.otp_required_for_login:boolean users.password_automatically_set:bool calls.token_count:integer
+calls.prompt_tokens:integer users.reset_password_sent_at:timestamp api_keys.name api_keys.id:bigint settings.key
+api_keys.token_id orders.idempotency_key accounts.public_key page_views.session_id keywords.value coupons.code
+users.password_strength:enum sessions.id:uuid users.secret_expires:datetime ci_variables.key
+"""
+
+
+@pytest.mark.parametrize(("names", "expected"), [(SECRET, True), (READABLE, False)], ids=["secret", "readable"])
+def test_the_table_and_the_type_count_too(names, expected):
+    for entry in names.split():
+        name, _, type_name = entry.partition(":")
+        table, column = name.split(".")
+        assert looks_secret(column, table, {column: type_name or "text"}) is expected, entry
+
+
+def test_the_id_of_a_login_session_is_secret_unless_it_has_a_token():
+    assert looks_secret("id", "sessions", {"id": "text", "expires_at": "date"})
+    assert not looks_secret("id", "sessions", {"id": "text", "expires_at": "date", "token": "text"})
+    assert not looks_secret("id", "sessions", {"id": "text", "speaker": "text"})
+
+
+def left_out(db, *names):
+    settings = db.settings()
+    if db.is_sqlite:
+        with closing(sqlite3.connect(db.path)) as file:
+            settings = with_leave_out(settings, sqlite_relations(file), names, (), (), sqlite_data_flow(file))
+    else:
+        with psycopg.connect(db.owner_url) as owner:
+            settings = with_leave_out(settings, postgresql_relations(owner), names, (), (), postgresql_data_flow(owner))
+    return {entry.partition(".")[2] for entry in settings.leave_out}
+
+
+async def test_copies_of_a_left_out_column_are_left_out(db):
+    db.sql(
+        """
+        CREATE TABLE staff (id integer PRIMARY KEY, name text, password_hash text, ssn text UNIQUE,
+          last_digits text GENERATED ALWAYS AS (substr(ssn, 6)) STORED);
+        CREATE TABLE payslip (id integer, person text REFERENCES staff (ssn));
+        CREATE TABLE staff_history (id integer, name text, ssn text);
+        CREATE TABLE versions (item_type text, object text);
+        CREATE TABLE journal (id integer, action text, at timestamp, saved text);
+        CREATE TABLE feed (line text)"""
+    )
+    if db.is_sqlite:
+        db.sql(
+            """
+            CREATE TRIGGER a AFTER UPDATE ON staff BEGIN
+              INSERT INTO "journal" (id, action, saved) VALUES (NEW.id, 'U', json_array(OLD."password_hash")); END;
+            CREATE TRIGGER b AFTER UPDATE ON staff WHEN NEW.ssn <> OLD.ssn BEGIN
+              INSERT INTO feed VALUES (NEW.name); END"""
+        )
+    else:
+        db.sql(
+            """
+            CREATE FUNCTION a() RETURNS trigger LANGUAGE plpgsql AS
+              'BEGIN INSERT INTO journal VALUES (NEW.id, TG_OP, now(), to_jsonb(NEW)); RETURN NEW; END';
+            CREATE FUNCTION b() RETURNS trigger LANGUAGE plpgsql AS
+              'BEGIN IF NEW.ssn <> OLD.ssn THEN INSERT INTO feed VALUES (NEW.name); END IF; RETURN NEW; END';
+            CREATE TRIGGER a AFTER UPDATE ON staff FOR EACH ROW EXECUTE FUNCTION a();
+            CREATE TRIGGER b AFTER UPDATE ON staff FOR EACH ROW EXECUTE FUNCTION b()"""
+        )
+    chosen = {"staff.password_hash", "staff.ssn"}
+    copies = {"staff.last_digits", "payslip.person", "staff_history.ssn", "versions.object", "journal.saved"}
+    assert left_out(db, "staff.ssn") == chosen | copies
+
+
+async def test_a_secret_column_that_appears_or_is_renamed_after_setup_is_not_read(db):
+    db.sql(
+        """
+        CREATE TABLE orders (id integer PRIMARY KEY, note text); CREATE TABLE lines (id integer, api_key text);
+        CREATE VIEW notes AS SELECT note AS remark FROM orders; CREATE VIEW ids AS SELECT id FROM orders;
+        INSERT INTO orders VALUES (1, 'hidden-value'); INSERT INTO lines VALUES (1, 'included')"""
+    )
+    if not db.is_sqlite:
+        db.sql("CREATE VIEW whole AS SELECT to_jsonb(o) FROM orders o")
+    client = db.connect(include=["main.lines.api_key", "public.lines.api_key"])
+    assert (await query(client, "SELECT * FROM notes"))["rows"] == [["hidden-value"]]
+    db.sql("ALTER TABLE orders RENAME note TO api_key; ALTER TABLE orders ADD token_count integer")
+    db.sql("ALTER TABLE orders ADD password text DEFAULT 'hidden-value'")
+    refused = [
+        "SELECT password FROM orders",
+        "SELECT * FROM orders",
+        "SELECT * FROM notes",
+        "SELECT count(*) FROM orders o JOIN lines ON o.api_key LIKE 'h%'",
+        "SELECT max(o.api_key) FROM orders o",
+        "SELECT 1 FROM orders JOIN lines USING (api_key)",
+        "SELECT id FROM lines UNION ALL SELECT length(password) FROM orders",
+        "EXPLAIN SELECT id FROM orders WHERE password = 'a'",
+    ]
+    if not db.is_sqlite:
+        refused += [
+            "SELECT o FROM orders o",
+            "SELECT o.to_jsonb FROM orders o, lines",
+            "TABLE whole",
+            "SELECT b FROM orders AS o (a, b)",
+            "SELECT table_to_xml('orders', true, true, '')",
+            "SELECT most_common_vals FROM pg_stats",
+            "EXPLAIN DELETE FROM orders WHERE password = 'a'",
+        ]
+    for sql in refused:
+        error = await refusal(client, sql)
+        assert (error.code, "remit wrap" in error.message) == ("left_out", True), sql
+    for sql in (
+        "SELECT id, token_count FROM orders WHERE (id = 1)",
+        "SELECT count(*) FROM orders GROUP BY id",
+        "SELECT o.id, l.api_key FROM orders o JOIN lines l ON l.id = o.id",
+        "SELECT * FROM ids",
+    ):
+        assert (await query(client, sql))["rows"][0][0] == "1", sql
+
+
+async def test_a_left_out_column_stays_out_under_a_harmless_name(db):
+    db.sql("CREATE TABLE users (id integer, ssn text); CREATE TABLE orders (id integer)")
+    client = db.connect(leave_out=["main.users.ssn", "public.users.ssn"])
+    db.sql("ALTER TABLE users RENAME TO people")
+    await refusal(client, "SELECT ssn FROM people")
+    db.sql("ALTER TABLE people RENAME TO users; ALTER TABLE users RENAME ssn TO number")
+    await refusal(client, "SELECT number FROM users")
+    assert (await query(client, "SELECT id FROM orders"))["rows"] == []
