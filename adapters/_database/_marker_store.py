@@ -96,14 +96,38 @@ class Marker:
 
     async def document(self) -> dict[str, Any] | None:
         """Return the saved document, or None once it has expired or lost its key."""
-        payload = "CAST(payload AS text)" if self.session.settings.is_sqlite else "encode(payload, 'escape')"
-        rows = await self.run(f"SELECT {payload} FROM MARKER WHERE key = $1", self.key)
-        if not (rows and rows[0][0] and self.secret):
+        token = await self.payload()
+        if not (token and self.secret):
             return None
         try:
-            return dict(json.loads(zlib.decompress(Fernet(self.secret).decrypt(rows[0][0]))))
+            return dict(json.loads(zlib.decompress(Fernet(self.secret).decrypt(token))))
         except InvalidToken:
             return None
+
+    async def payload(self) -> bytes | None:
+        """Return the stored payload, or None if there is none."""
+        return next(iter(await self._payloads("key = $1", self.key)), None)
+
+    async def payloads_since(self, suffix: str, limit: int) -> list[bytes]:
+        """Return the newest payloads that were stored after this marker, under keys that end in `suffix`."""
+        since = "written_at >= (SELECT written_at FROM MARKER WHERE key = $1)"
+        return await self._payloads(
+            f"{since} AND key LIKE $2 ORDER BY written_at DESC LIMIT {limit}", self.key, f"%{suffix}"
+        )
+
+    async def _payloads(self, condition: str, *parameters: object) -> list[bytes]:
+        as_hex = "hex(payload)" if self.session.settings.is_sqlite else "encode(payload, 'hex')"
+        rows = await self.run(f"SELECT {as_hex} FROM MARKER WHERE payload IS NOT NULL AND {condition}", *parameters)
+        return [bytes.fromhex(row[0]) for row in rows]
+
+    async def store(self, key: str, *, payload: bytes) -> None:
+        """Store a payload in a row of the marker table that stands for no write. It expires like the others."""
+        await self.run(
+            "INSERT INTO MARKER (key, summary, payload) VALUES ($1, '{}', $2) "
+            "ON CONFLICT (key) DO UPDATE SET payload = excluded.payload, written_at = CURRENT_TIMESTAMP",
+            key,
+            payload,
+        )
 
     async def mark_undone(self, record: Record) -> None:
         """Record that the write no longer stands."""

@@ -163,7 +163,7 @@ def trigger_notes(triggers: Mapping[Trigger, Table], *, is_undo: bool = False) -
     if not triggers:
         return []
     names = "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in triggers.items())
-    note = f"These also run: {names}. What they change in other columns and tables is not listed."
+    note = f"These also run: {names}. What they change is not listed here, but the result will show it."
     return [note if is_undo else f"{note} An undo reverses only the listed rows, and triggers run for it too."]
 
 

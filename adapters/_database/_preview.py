@@ -13,7 +13,7 @@ from adapters._database._catalog import Catalog, Table, Trigger
 from adapters._database._constraints import require_no_blockers, require_valid_rows
 from adapters._database._dialect import Dialect
 from adapters._database._prediction import Effect, Mode, counted, predict
-from adapters._database._reversibility import obstacles
+from adapters._database._reversibility import obstacles, suspected_deletions
 from adapters._database._row_source import RowSource, open_catalog
 from adapters._database._rows import Overlay
 from adapters._database._screening import screen
@@ -26,6 +26,9 @@ from execution.api.model import Rejected
 from execution.core._changes import Change, ChangeAction, ChangeList
 
 TRANSACTION_S_MAX: Final = 120.0
+_DELETIONS_ARE_CHECKED: Final = (
+    "If triggers delete rows that an undo would not bring back, Remit rolls the change back and you are asked again."
+)
 _PAST: Final = {"insert": "inserted", "update": "changed", "delete": "deleted"}
 
 
@@ -63,7 +66,9 @@ class Forecast:
             for each in self.effects
         ]
         triggers = sorted((table.root, each.name, each.code) for each, table in self.triggers.items())
-        return hashlib.sha256(ascii((effects, triggers, self.is_reversible)).encode()).hexdigest()
+        # Approvals of release 0.4.0 cover this value, in which a suspected deletion counts as an obstacle.
+        has_no_obstacle = self.is_reversible and not any(map(suspected_deletions, self.effects))
+        return hashlib.sha256(ascii((effects, triggers, has_no_obstacle)).encode()).hexdigest()
 
 
 def timeout_s(database: Database) -> float:
@@ -120,6 +125,8 @@ def describe(found: Forecast, *, is_provisional: bool) -> Preview:
             f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
             for table in effect.cascade.guarded
         ]
+    if suspected := [note for effect in found.effects for note in suspected_deletions(effect)]:
+        notes += [*suspected, _DELETIONS_ARE_CHECKED] if found.is_reversible else suspected
     is_complete = not found.triggers and all(
         effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
         for effect in found.effects

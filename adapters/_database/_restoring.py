@@ -13,7 +13,7 @@ from adapters._database._catalog import Table
 from adapters._database._dialect import column_list
 from adapters._database._page import row_name
 from adapters._database._row_source import RowSource
-from adapters._database._rows import Row, RowChange, by_table, known, pick
+from adapters._database._rows import Row, RowChange, RowId, by_table, known, pick
 from adapters._database.settings import quoted
 from execution.api.model import Rejected
 
@@ -96,27 +96,31 @@ async def _insert(source: RowSource, groups: Mapping[Table, Sequence[RowChange]]
             await source.session.run(f"WITH {ctes} SELECT 1")
             return
     for table in order:
+        earlier = await _children(source, table, groups[table], refilled)
         await source.session.run(statements[table])
-        await _remove_trigger_made_children(source, table, groups[table], refilled)
+        # A trigger that gives each new row a child would duplicate the children that the undo is about to restore.
+        for child, rows in (await _children(source, table, groups[table], refilled)).items():
+            if added := [row for row_id, row in rows.items() if row_id not in earlier[child]]:
+                await _delete(source, child, child.key, added)
 
 
 def _refers(child: Table, parent: Table) -> bool:
     return any(key.child == (child.schema, child.name) for key in parent.referenced_by)
 
 
-async def _remove_trigger_made_children(
+async def _children(
     source: RowSource, table: Table, changes: Sequence[RowChange], refilled: Collection[Table]
-) -> None:
-    """A trigger that gives each new row a child would duplicate the children that the undo is about to restore."""
-    for key in table.referenced_by:
+) -> dict[Table, dict[RowId, Row]]:
+    """Return the rows of other refilled tables that refer to these rows, if inserting those fires a trigger."""
+    children: defaultdict[Table, dict[RowId, Row]] = defaultdict(dict)
+    for key in table.referenced_by if table.fired_by("insert") else ():
         child = await source.table(key.child)
-        if (
-            child in refilled
-            and child is not table
-            and any(each.inserts_into(child.name) for each in table.fired_by("insert"))
-        ):
-            rows = [dict(zip(key.columns, pick(change.row, key.parent_columns), strict=True)) for change in changes]
-            await _delete(source, child, key.columns, rows)
+        if child in refilled and child is not table:
+            searched = (values for change in changes if (values := known(pick(change.row, key.parent_columns))))
+            types = [table.columns[name] for name in key.parent_columns]
+            matches = await source.matching(child, key.columns, searched, types=types)
+            children[child] |= {match.id: match.row for match in matches}
+    return children
 
 
 async def _remaining(source: RowSource, table: Table, changes: Sequence[RowChange]) -> list[RowChange]:
@@ -133,18 +137,23 @@ async def _remaining(source: RowSource, table: Table, changes: Sequence[RowChang
 
 async def _require_restored(source: RowSource, table: Table, changes: Sequence[RowChange]) -> None:
     current = await source.by_key(table, (change.row for change in changes))
-    stamped = table.stamped(table.triggers)
     refilled = {pick(change.row, table.key) for change in changes if change.after}
     for change in changes:
         row_id = pick(change.row, table.key)
         row = current.get(row_id)
         if change.after is None:
-            is_restored = row is None or row_id in refilled
+            is_restored = row is None or row_id in refilled or pick(row, table.key) in refilled
         else:
-            is_restored = row is not None and all(
-                row[name] == change.after[name] or name in stamped for name in change.written
-            )
+            is_restored = row is not None and _took_effect(change, row)
         if not is_restored:
             name = row_name(source.dialect, table, change.row)
             message = f"A trigger or rule kept {name} from being restored, so the undo was rolled back."
             raise Rejected("outcome_differs", message)
+
+
+def _took_effect(change: RowChange, row: Row) -> bool:
+    """A table's trigger may adjust restored values, which the result then reports. It must not cancel the change."""
+    if pick(row, change.written) == pick(change.row, change.written):
+        return True
+    is_cancelled = change.before is not None and pick(row, change.written) == pick(change.before, change.written)
+    return bool(change.table.triggers) and not is_cancelled

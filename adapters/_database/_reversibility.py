@@ -30,6 +30,19 @@ async def obstacles(source: RowSource, effect: Effect) -> dict[Table, str]:
     return found
 
 
+def suspected_deletions(effect: Effect) -> list[str]:
+    """Return a note for each trigger whose code seems to delete rows for good. The write measures whether it does."""
+    notes = []
+    for table, action, written in dict.fromkeys((each.table, each.action, each.written) for each in effect.changes):
+        reversing = table.fired_by(_REVERSE[action], written)
+        for trigger in table.fired_by(action, written):
+            names = [name for name in trigger.deletes_from if not any(each.inserts_into(name) for each in reversing)]
+            if names or trigger.builds_deletion:
+                where = f" of {', '.join(sorted(names))}" if names else ""
+                notes.append(f"The {trigger.kind} {trigger.name} may delete rows{where}.")
+    return notes
+
+
 def _obstacle(table: Table, changes: Sequence[RowChange]) -> str:
     rows = (row for change in changes for row in (change.before, change.after) if row)
     if not table.key or any(None in pick(row, table.visible_key) for row in rows):
@@ -51,11 +64,6 @@ def _trigger_obstacle(table: Table, action: Action, written: Sequence[str]) -> s
         if trigger.is_instead and not trigger.is_conditional:
             return f"The rule {trigger.name} would replace the undo's {_REVERSE[action].upper()}."
     for trigger in table.fired_by(action, written):
-        if trigger.builds_deletion:
-            return f"The {trigger.kind} {trigger.name} builds a DELETE, whose rows an undo would not restore."
-        for name in sorted(trigger.deletes_from):
-            if not any(each.inserts_into(name) for each in reversing):
-                return f"The {trigger.kind} {trigger.name} can delete rows of {name}, which an undo would not restore."
         for key in table.referenced_by if action == "insert" else ():
             name = key.child[1]
             is_removed = key.on_delete not in BLOCKING or any(name in each.deletes_from for each in reversing)

@@ -11,6 +11,7 @@ from adapters._database._cascades import follow
 from adapters._database._catalog import Table
 from adapters._database._row_source import RowSource, TooManyRows
 from adapters._database._rows import Budget, Row, RowChange, RowId, by_table, pick, triggers_of
+from adapters._database.side_effects.model import TableEffect, decode
 from execution.api.model import Rejected
 
 CHANGED_SINCE = "changed_since"
@@ -25,12 +26,14 @@ class Saved:
         left: The values that an undo requires, as changes to them. A deletion stands for a key that must be free.
         dependents: Digests of the rows that triggers attached to the inserted rows.
         blocked_by: The tables in which such rows keep an inserted row from being deleted.
+        side_effects: What triggers did. None if release 0.4.0 made the write, which did not measure that.
     """
 
     steps: Sequence[Sequence[RowChange]]
     left: Sequence[RowChange]
     dependents: frozenset[str]
     blocked_by: frozenset[str]
+    side_effects: Sequence[TableEffect] | None
 
 
 def dependent_digest(change: RowChange) -> str:
@@ -115,7 +118,9 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     """Read the result of `save`. Raises Rejected if a table's key or columns have changed since."""
     steps = [await _decode(source, step) for step in document["steps"]]
     left = await _decode(source, document["left"])
-    return Saved(steps, left, frozenset(document.get("dependents", ())), frozenset(document.get("blocked_by", ())))
+    dependents = frozenset(document.get("dependents", ()))
+    effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
+    return Saved(steps, left, dependents, frozenset(document.get("blocked_by", ())), effects)
 
 
 async def _decode(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:

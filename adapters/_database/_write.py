@@ -10,12 +10,17 @@ from typing import Any, Final
 from pydantic import BaseModel, ConfigDict, Field
 
 from adapters._database import _commit, _marker_store, _page, _saved_rows, _undo, repeats
+from adapters._database._catalog import Table
 from adapters._database._marker_store import Marker, Record
 from adapters._database._prediction import Mode
 from adapters._database._preview import TRANSACTION_S_MAX, Forecast, describe, forecast
 from adapters._database._rows import Overlay, RowChange
 from adapters._database._statement import Action
 from adapters._database.connection import Database
+from adapters._database.side_effects import learned, report
+from adapters._database.side_effects.model import Counts, encode
+from adapters._database.side_effects.observer import Observer
+from adapters._database.side_effects.rehearsal import NotUndoable, require_undoable
 from execution.api._connector import Call, Preview, Undo, Write
 from execution.api.model import Rejected, Result
 
@@ -59,9 +64,10 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     overlay = earlier.copy()
     found = await forecast(call.client, call.args.statements, overlay)
     call.planned["written"] = overlay
-    shown = describe(found, is_provisional=not earlier.is_exact)
     async with call.client.reading_markers() as session:
+        with_findings = await learned.with_findings(session, found)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
+    shown = replace(describe(with_findings, is_provisional=not earlier.is_exact), state=found.state)
     if lost is None or lost.command == call.command_id:
         return shown
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
@@ -83,11 +89,20 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
         found = await forecast(call.client, call.args.statements, Overlay())
     except Rejected as error:
         found = error
-    async with _marker_store.claimed(call) as (marker, earlier):
-        if earlier is None or not earlier.belongs_to(call):
-            return await _write(call, marker, _require_approved(call, found, earlier))
-        if not earlier.is_undone:  # an earlier attempt has changed the rows, so the forecast means nothing
-            return await marker.result(earlier)
+    try:
+        async with _marker_store.claimed(call) as (marker, earlier):
+            if earlier is None or not earlier.belongs_to(call):
+                return await _write(call, marker, _require_approved(call, found, earlier))
+            if not earlier.is_undone:  # an earlier attempt has changed the rows, so the forecast means nothing
+                return await marker.result(earlier)
+    except NotUndoable as error:
+        assert isinstance(found, Forecast)
+        await learned.remember(call.client, found, error.finding)
+        message = (
+            f"The approver was told that this can be undone, but {error.finding}. The change was rolled back. "
+            "Propose the same call again, and the approver will be asked with this warning."
+        )
+        raise Rejected("not_undoable", message) from None
     raise Rejected(_marker_store.ALREADY_UNDONE, _marker_store.UNDONE_MESSAGE)
 
 
@@ -102,10 +117,40 @@ def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected
 
 async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast) -> Result:
     source = _commit.writer_source(marker.session, found)
+    is_listed = all(effect.mode is Mode.LISTED for effect in found.effects)
+    observer = await Observer.start(source, call.client, _changed_tables(found), keeps_rows=is_listed)
     steps = await _commit.run(source, found)
-    document = await _saved_rows.save(source, steps) if found.is_reversible else {}
+    listed = [change for step in steps for change in step]
+    unlisted = _unlisted_rows(found)
+    effects = await observer.side_effects(listed, unlisted)
+    document: dict[str, Any] = {}
+    if found.is_reversible and call.is_undoable:
+        document = await _saved_rows.save(source, steps) | {"side_effects": encode(effects)}
+        await require_undoable(observer, marker, document, listed, unlisted, effects)
     document |= {"output": _output(found, steps), "sets": repeats.digest(found)}
+    if effects:
+        document["output"]["by_triggers"] = report.output(found.dialect, effects)
+        document["notice"] = f"Triggers also {report.summary(effects)}."
     return await marker.commit(Record(_summary(found), call.command_id), document)
+
+
+def _changed_tables(found: Forecast) -> set[Table]:
+    """Return the tables whose triggers the write or its undo can fire. Empty if the write fires none."""
+    if not found.triggers:
+        return set()
+    return {*found.triggers.values(), *(change.table for effect in found.effects for change in effect.changes)}
+
+
+def _unlisted_rows(found: Forecast) -> Counts:
+    """Return the changes that the page counted without listing them, and the repeated changes of listed rows."""
+    counts = Counts()
+    for effect in found.effects:
+        counts.update({(root, "update"): count for root, count in effect.cascade.repeats.items()})
+        if effect.mode is not Mode.LISTED:
+            counts[effect.table.root, effect.action] += effect.rows
+            counts[effect.table.root, "update"] += effect.rows if effect.updated else 0
+            counts.update({(table.root, action): count for (table, action), count in effect.counts.items()})
+    return counts
 
 
 def _summary(found: Forecast) -> dict[str, int]:

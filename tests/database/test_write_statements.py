@@ -348,7 +348,8 @@ async def test_rows_that_triggers_add_or_delete_decide_whether_a_call_can_be_und
     inserted = await writer.run("INSERT INTO member VALUES (3)")
     db.sql("UPDATE profile SET bio = 'written since' WHERE id = 3")
     assert (await writer.refused(inserted.undo())).code == "changed_since"
-    assert "untagged can delete rows of tag" in (await writer.propose("DELETE FROM team")).irreversible
+    suspected = await writer.round_trip("DELETE FROM team")
+    assert "The trigger untagged may delete rows of tag." in suspected.preview.changes.notes
 
 
 @pytest.mark.parametrize("db", ["pg"], indirect=True)
@@ -369,8 +370,12 @@ async def test_a_deletion_in_a_function_that_a_trigger_calls_rules_out_the_undo(
         {trigger(db, "noted", "AFTER DELETE", "crew", "PERFORM harmless(OLD.id)")}
         INSERT INTO team VALUES (1); INSERT INTO club VALUES (1); INSERT INTO crew VALUES (1)""",
     )
-    assert "tidied can delete rows of tag" in (await writer.propose("DELETE FROM team")).irreversible
-    assert "built builds a DELETE" in (await writer.propose("DELETE FROM club")).irreversible
+    db.sql("INSERT INTO tag VALUES (1); INSERT INTO club_tag VALUES (1)")
+    for table, note in {"team": "tidied may delete rows of tag", "club": "built may delete rows"}.items():
+        proposed = await writer.propose(f"DELETE FROM {table}")
+        assert note in " ".join(proposed.preview.changes.notes)
+        assert (await writer.refused(proposed.apply())).code == "not_undoable"
+        assert "deleted 1 row" in (await writer.propose(f"DELETE FROM {table}")).irreversible
     await writer.round_trip("DELETE FROM crew")
 
 

@@ -1,0 +1,97 @@
+"""Finds the changes of an open transaction that its page did not list."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from adapters._database._catalog import Table
+from adapters._database._counters import RowCounter
+from adapters._database._row_source import RowSource
+from adapters._database._rows import Row, RowChange, RowId, Unknown, by_table, known, pick
+from adapters._database.connection import Database
+from adapters._database.side_effects.model import Counts, Monitor, TableEffect
+from adapters._database.side_effects.postgresql import PostgresqlMonitor
+from adapters._database.side_effects.sqlite import SqliteMonitor
+
+
+@dataclass(frozen=True)
+class Observer:
+    """Observes one transaction of the writer. Without a monitor, no table has a trigger."""
+
+    writer: RowSource
+    monitor: Monitor | None
+
+    @classmethod
+    async def start(
+        cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool = True
+    ) -> Observer:
+        """Start before the first statement. `tables` are those that the statements and their cascades change."""
+        writer = replace(writer, locks=False)
+        if not any(table.triggers for table in tables):
+            return cls(writer, None)
+        if writer.dialect.is_sqlite:
+            return cls(writer, await SqliteMonitor.start(writer, tables, keeps_rows=keeps_rows))
+        return cls(writer, PostgresqlMonitor(writer, database, await RowCounter.start(writer)))
+
+    async def side_effects(self, listed: Sequence[RowChange], unlisted: Counts) -> list[TableEffect]:
+        """Return what has changed so far besides the `listed` changes, which are in order, and `unlisted` rows."""
+        if self.monitor is None:
+            return []
+        expected = unlisted + Counter((change.table.root, change.action) for change in listed)
+        effects = {each.table.root: each for each in await self.monitor.read(listed, expected)}
+        own = {table.root: changes for table, changes in by_table(listed).items()}
+        for root, changes in own.items():
+            effects.setdefault(root, TableEffect(changes[0].table, Counter(), is_complete=True))
+        found = [await self._without_listed(effects[root], own.get(root, ())) for root in sorted(effects)]
+        return [each for each in found if each.counts or each.is_truncated]
+
+    async def _without_listed(self, effect: TableEffect, listed: Sequence[RowChange]) -> TableEffect:
+        table = effect.table
+        if not table.key or "select" not in table.rights:
+            return effect
+        own_keys = {pick(row, table.key) for each in listed for row in (each.before, each.after) if row}
+        others = [change for change in effect.rows if change.id not in own_keys]
+        first_versions = {change.id: change.before for change in effect.rows if change.before}
+        stored = await self.writer.by_key(table, (change.after for change in listed if change.after))
+        changes = [*others, *_compared_with_listed(table, listed, first_versions, stored)]
+        rows = [each for each in map(_with_differing_columns, changes) if each.written or each.action != "update"]
+        counts = Counter(change.action for change in rows)
+        return replace(effect, rows=rows, counts=counts if effect.is_complete else counts | effect.counts)
+
+
+def _compared_with_listed(
+    table: Table, listed: Sequence[RowChange], first_versions: Mapping[RowId, Row], stored: Mapping[RowId, Row]
+) -> Iterator[RowChange]:
+    """Pair what each listed row would be without triggers with what it is, or was when it was deleted."""
+    expected: dict[RowId, Row] = {}
+    last: dict[RowId, Row | None] = {}
+    renumbered: set[RowId] = set()
+    for change in listed:
+        keys = {pick(row, table.key) for row in (change.before, change.after) if row}
+        if len(keys) > 1 or not all(map(known, keys)):
+            renumbered |= keys
+            continue
+        key = keys.pop()
+        if change.before is None:
+            expected[key] = change.row
+        else:
+            start = expected.get(key) or {**change.before, **first_versions.get(key, {})}
+            expected[key] = {**start, **{name: change.row[name] for name in change.written}}
+        last[key] = stored.get(key) if change.after else change.before
+    for key, row in expected.items():
+        if key not in renumbered:
+            values = {name: value for name, value in row.items() if not isinstance(value, Unknown)}
+            yield RowChange(table, key, values, last[key])
+
+
+def _with_differing_columns(change: RowChange) -> RowChange:
+    """Reduce an update to its key and the columns that differ."""
+    before, after, table = change.before, change.after, change.table
+    if before is None or after is None:
+        return change
+    compared = [name for name in before if name in after and not table.columns[name].is_generated]
+    written = tuple(name for name in compared if before[name] != after[name])
+    names = (*table.key, *written)
+    return RowChange(table, change.id, {n: before[n] for n in names}, {n: after[n] for n in names}, written)

@@ -1,0 +1,89 @@
+"""Describes side effects for the agent and the approver. Only columns that are not left out are shown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from adapters._database._dialect import Dialect
+from adapters._database._page import row_name, shown
+from adapters._database._prediction import counted
+from adapters._database._rows import RowChange
+from adapters._database.side_effects.model import TableEffect
+
+PARTS_MAX: Final = 8
+_ROWS_MAX: Final = 5
+_VALUE_CHARS_MAX: Final = 60
+_PAST: Final = {"insert": "inserted {} into {}", "update": "changed {} of {}", "delete": "deleted {} from {}"}
+
+
+def joined(parts: Sequence[str]) -> str:
+    """Return `a, b and c`, and count what exceeds PARTS_MAX."""
+    if len(parts) > PARTS_MAX:
+        parts = [*parts[:PARTS_MAX], f"{len(parts) - PARTS_MAX} more"]
+    return " and ".join(filter(None, [", ".join(parts[:-1]), *parts[-1:]]))
+
+
+def columns_of(changes: Iterable[RowChange]) -> str:
+    """Return ` (score, updated_at)`, or an empty string if no column is known."""
+    names = dict.fromkeys(name for change in changes for name in change.written)
+    return f" ({', '.join(list(names)[:PARTS_MAX])})" if names else ""
+
+
+def summary(effects: Iterable[TableEffect]) -> str:
+    """Return text such as `inserted 1 row into audit and changed 1 row of author (score)`. It has no values."""
+    parts = []
+    for effect in effects:
+        label = effect.table.label
+        if effect.is_truncated:
+            parts.append(f"truncated {label}")
+        for action, count in sorted(effect.counts.items()):
+            parts.append(_PAST[action].format(counted(count), label) + columns_of(effect.changes(action)))
+    return joined(parts)
+
+
+def row_details(dialect: Dialect, change: RowChange) -> dict[str, Any]:
+    """Return a row's name and action, with the old and new values of an update."""
+    table = change.table
+    details: dict[str, Any] = {"row": row_name(dialect, table, change.row), "action": change.action}
+    if change.before and change.after:
+        names = [name for name in change.written if name in table.visible]
+        for side, row in (("before", change.before), ("after", change.after)):
+            details[side] = {name: shown(dialect, table, name, row[name], _VALUE_CHARS_MAX) for name in names}
+    return details
+
+
+def first_rows(dialect: Dialect, changes: Sequence[RowChange]) -> list[dict[str, Any]]:
+    """Return the details of the first rows."""
+    return [row_details(dialect, each) for each in changes[:_ROWS_MAX] if each.table.visible_key]
+
+
+def output(dialect: Dialect, effects: Iterable[TableEffect]) -> list[dict[str, Any]]:
+    """Return each table's counts and first rows, for the agent."""
+    return [
+        {
+            "table": effect.table.label,
+            "inserted": effect.counts["insert"],
+            "updated": effect.counts["update"],
+            "deleted": effect.counts["delete"],
+            "first_rows": first_rows(dialect, effect.rows),
+        }
+        for effect in effects
+    ]
+
+
+def undo_notes(dialect: Dialect, effects: Sequence[TableEffect]) -> list[str]:
+    """Tell the approver of an undo what triggers did when the command ran."""
+    if not effects:
+        return []
+    notes = [
+        f"When the command ran, triggers {summary(effects)}.",
+        "The undo reverses that only as far as the triggers do. Its result says what is still different.",
+    ]
+    updates = [change for each in effects if each.table.visible_key for change in each.changes("update")]
+    for change in updates[:_ROWS_MAX]:
+        details = row_details(dialect, change)
+        values = [f"{name} from {old} to {details['after'][name]}" for name, old in details["before"].items()]
+        if values:
+            notes.append(f"In {details['row']}, triggers changed {joined(values)}.")
+    return notes

@@ -1,0 +1,27 @@
+"""Runs a part of a transaction without keeping its changes."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from adapters._database.connection_session import Session
+from execution.api.model import Rejected
+
+
+@asynccontextmanager
+async def rolled_back(session: Session) -> AsyncIterator[None]:
+    """Roll the block back. The transaction can continue after a `Rejected`, which is raised again."""
+    await session.run("SAVEPOINT remit_trial")
+    try:
+        yield
+    except Rejected:
+        await _roll_back(session)
+        raise
+    await _roll_back(session)
+
+
+async def _roll_back(session: Session) -> None:
+    """Raises Rejected if SQLite has ended the whole transaction, as after a trigger's RAISE(ROLLBACK)."""
+    await session.run("ROLLBACK TO SAVEPOINT remit_trial")
+    await session.run("RELEASE SAVEPOINT remit_trial")
