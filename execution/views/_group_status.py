@@ -21,11 +21,13 @@ from execution.views._change_lists import plan_sum
 from execution.views._connector_status import is_connector_call
 from execution.views._group_effects import GroupEffects, group_effects
 from execution.views._groups import CallState, load_group
+from execution.views._read_back import notices_of
 from execution.views._responses import step_results
 from execution.views.messages import WORKING
 from execution.views.titles import command_title
 
 _RESULTS_CHARS_MAX: Final = 16_000
+_NOTICES_MAX: Final = 5
 _NAME: Final = "The plan"
 """The title is the agent's text, so only `titled_name` has it."""
 _CAUSES: Final = {
@@ -104,7 +106,8 @@ def with_group_status(
     view = replace(view, results=_results(conn, standing)) if contents else view
     if view.ending == "completed":
         has_connector = any(is_connector_call(call, catalog) for call in standing.values())
-        return _after_completion(view, group, group_effects(conn, catalog, standing), has_connector=has_connector)
+        view = _after_completion(view, group, group_effects(conn, catalog, standing), has_connector=has_connector)
+        return _with_notices(conn, view, group, standing)
     faulty = [call for call in group.calls if call.error_code]
     messages = tuple(
         replace(message, step=f"call_{call.position}")
@@ -114,7 +117,24 @@ def with_group_status(
     )
     if progress.refused_at:
         messages += tuple(replace(message, step=f"call_{progress.refused_at}") for message in view.messages)
-    return _after_stop(replace(view, messages=messages), saga, group, [_problem(call, catalog) for call in faulty])
+    view = _after_stop(replace(view, messages=messages), saga, group, [_problem(call, catalog) for call in faulty])
+    return _with_notices(conn, view, group, standing)
+
+
+def _with_notices(
+    conn: Connection, view: CommandView, group: GroupView, standing: Mapping[int, SagaState]
+) -> CommandView:
+    """Add what the calls that stand, and the undos of the others, have said about their outcome."""
+    notices = []
+    for call in group.calls:
+        if call.position in standing:
+            notices += [f"Call {call.position}: {text}" for text in notices_of(standing[call.position])]
+        elif call.state == CallState.UNDONE and call.undo_command_id:
+            undo = registry.load_saga(conn, call.undo_command_id)
+            notices += [f"Undo of call {call.position}: {text}" for text in notices_of(undo)]
+    if len(notices) > _NOTICES_MAX:
+        notices[_NOTICES_MAX:] = ["The statuses of the other calls say more."]
+    return replace(view, say_to_user=" ".join([view.say_to_user, *notices]))
 
 
 def calls_by_state(group: GroupView) -> dict[str, str]:

@@ -68,7 +68,7 @@ async def test_timestamps_counters_and_audit_rows_are_reported_without_a_second_
     )
     undo = await written.undo()
     assert "stored_differently" not in undo.result.data
-    assert all(text in undo.result.notice for text in ("(last_update)", "2 rows more in audit", "rows of total"))
+    assert all(text in undo.result.notice for text in ("(last_update)", "2 rows added to audit", "rows of total"))
     assert "HASH" not in repr((written.result, undo.preview, undo.result))
 
 
@@ -115,17 +115,23 @@ async def test_a_deletion_by_a_nested_trigger_is_rolled_back_and_asked_again(db,
 
 
 async def test_the_status_of_an_undo_and_of_a_rollback_says_what_is_still_different(db, tmp_path):
-    db.sql(forum(db))
+    refuse = "SELECT RAISE(ABORT, 'no')" if db.is_sqlite else "RAISE 'no'"
+    db.sql(f"{forum(db)}; CREATE TABLE locked (id integer PRIMARY KEY)")
+    db.sql(trigger(db, "refused", "BEFORE INSERT", "locked", refuse))
     desk = await asyncio.to_thread(home_for, db, tmp_path)
     async with connected(desk) as agent:
         undo = await agent.undo(await agent.run(TOOL, arguments("DELETE FROM note")))
         assert "1 row of author with other values (score)" in undo["say_to_user"]
         assert undo["verified"] is False
 
-        taken = call(TOOL, **arguments("INSERT INTO author VALUES (2, 0)"))
-        waiting = await agent.plan(call(TOOL, **arguments("DELETE FROM note WHERE id = 1")), taken)
-        done = await agent.approve(waiting)
-        assert "1 row of author with other values (score)" in (await agent.undo(done))["say_to_user"]
+        delete = call(TOOL, **arguments("DELETE FROM note WHERE id = 1"))
+        waiting = await agent.plan(delete, call(TOOL, **arguments("INSERT INTO author VALUES (2, 0)")))
+        undo = await agent.undo(await agent.approve(waiting))
+        assert "1 row of author with other values (score)" in undo["say_to_user"]
+
+        delete = call(TOOL, **arguments("DELETE FROM note WHERE id < 2"))
+        failed = await agent.approve(await agent.plan(delete, call(TOOL, **arguments("INSERT INTO locked VALUES (1)"))))
+        assert "Undo of call 1: Compared with before the command" in failed["say_to_user"]
 
 
 @pytest.mark.services

@@ -47,7 +47,9 @@ class Leftovers:
             for table, rows in by_table(self.rows).items()
         ]
         for label, count in self.growth.items():
-            parts.append(f"{counted(abs(count))} {'more' if count > 0 else 'fewer'} in {label}")
+            parts.append(
+                f"{counted(count)} added to {label}" if count > 0 else f"{counted(-count)} missing from {label}"
+            )
         sentences = [f"Compared with before the command, triggers have left {joined(parts)}."] if parts else []
         if self.uncompared:
             sentences.append(f"Triggers changed rows of {joined(self.uncompared)} that Remit could not compare.")
