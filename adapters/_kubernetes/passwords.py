@@ -13,41 +13,46 @@ from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
 from execution.api.model import Rejected
 
 _PASSWORD_NAME: Final = re.compile(
-    r"(password|passwd|passphrase|pwd|[a-z0-9]_pass|(require|root|db)pass|masterauth|secret|token|credentials?"
+    r"(password|passwd|passphrase|pwd|[a-z0-9]_(pass|pw)|(require|root|db)pass|masterauth|secret|token|credentials?"
     r"|(api|access|account|secret|private|encryption|signing|license|master|app|auth|admin|client|shared)_?key)"
     r"(_?\d+|_(base|base_?64|b_?64|hash|value|old|new|prod))?\Z"
+    r"|passwords?(_(?!file|path|name|key|ref|secret|env|length|min|max|policy|reset|auth|enc|exp|type)[a-z]+)?\Z"
+    r"|api_?keys\Z|\Apass\Z"
 )
 _NAMES_A_SECRET: Final = re.compile(r"(existing|pull|tls|cert|password|credentials?)_?secret\Z|/.*secret\Z")
 _NO_PASSWORD: Final = re.compile(
     r"|true|false|yes|no|null|none|nil|[|>][-+]?|\*+|\$\(\w+\)|\$\{[\w.]+\}|\$[A-Z_]+|\{\{.*|[{\[]|\{\}|\[\]"
-    r"|(/[\w.-]+){2,}|/app|https?://[^@?]*|(?-i:Invalid|Required|Forbidden|Unsupported)",
+    r"|/(app|etc|home|mnt|opt|run|secrets?|srv|tmp|usr|var|vault)(/[\w.-]+)*|https?://[^@?]*|(?-i:Invalid|Required|Forbidden|Unsupported)",
     re.IGNORECASE,
 )
 
-_NAME: Final = r"(?<![\w.-])(?P<name>[\w.-]{0,80}(?:pass|pwd|secret|token|key|credential|masterauth)\w{0,12}+)"
+_NAME: Final = r"(?<![\w.-])(?P<name>[\w.-]{0,80}(?:pass|pw|secret|token|key|credential|masterauth)\w{0,12}+)"
 _QUOTE: Final = r"""(?:\\{0,8}+["'])?"""
 _QUOTED: Final = r"""(?P<quote>\\{0,8}+["'])(?P<quoted>[^\n]{0,4096}?)(?<!\\)(?P=quote)"""
-_WORD: Final = r"""(?P<plain>(?![{\[])(?:(?![&;,] ?[\w ]{1,32}=|\\n)[^\s"']){1,4096})"""
-_REST_OF_LINE: Final = r"""(?P<plain>(?![{\[])(?:(?![ ;&]\w{1,32}=)[^\r\n]){1,4096})"""
+_WORD: Final = re.compile(_QUOTED + r"""|(?P<plain>(?![{\[])(?:(?![&;,] ?[\w ]{1,32}=|\\n|`(?:\W|$))[^\s"'])+)""")
+_REST_OF_LINE: Final = re.compile(_QUOTED + r"|(?P<plain>(?![{\[])(?:(?![ ;&]\w{1,32}=)[^\r\n])+)")
+_BLOCK: Final = re.compile(r"(?P<indent> ++)(?P<plain>.*+(?:\n(?P=indent).*+)*)")
+_ELEMENT_TEXT: Final = re.compile(r"(?P<plain>[^<\n]++)</")
 _NAMED_VALUES: Final = tuple(
-    re.compile(pattern, re.IGNORECASE | re.MULTILINE | re.ASCII)
-    for pattern in (
+    (re.compile(name, re.IGNORECASE | re.MULTILINE | re.ASCII), value)
+    for name, value in (
         # A line of a configuration file.
-        rf"^[ \t]{{0,64}}+(?:- |export )?{_NAME}[ \t]{{0,32}}+[:=][ \t]{{0,32}}+(?:{_QUOTED}|{_REST_OF_LINE})",
-        # A YAML block under the name.
-        rf"^(?P<indent> {{0,64}}+){_NAME}: [|>][-+]?\n(?P=indent) ++(?P<plain>.*+(?:\n(?P=indent) .*+)*)",
+        (rf"^[ \t]{{0,64}}+(?:- |export )?{_NAME}[ \t]{{0,32}}+[:=][ \t]{{0,32}}+", _REST_OF_LINE),
+        (rf"^ {{0,64}}+{_NAME}: [|>][-+]?\n", _BLOCK),
         # An assignment inside a line, a JSON member or a parameter of a URL.
-        rf"{_NAME}{_QUOTE} {{0,8}}+(?:=>|[:=]) {{0,8}}+(?=(?:{_QUOTED}|{_WORD}))",
+        (rf"{_NAME}{_QUOTE} {{0,8}}+(?:=>|[:=]) {{0,8}}+", _WORD),
         # A flag, or a directive of Redis.
-        rf"(?<![\w.-])(?P<name>--[\w.-]{{1,80}}+|requirepass|masterauth) ++(?!-)(?=(?:{_QUOTED}|{_WORD}))",
+        (r"(?<![\w.-])(?P<name>--[\w.-]{1,80}+|requirepass|masterauth) ++(?!-)", _WORD),
         # An environment variable or a Helm parameter in YAML or JSON.
-        rf"{_NAME}{_QUOTE},?(?:\\n|[\s+-]){{0,64}}+{_QUOTE}value{_QUOTE}: {{0,8}}+(?=(?:{_QUOTED}|{_WORD}))",
-        rf"<{_NAME}>(?P<plain>[^<\n]{{1,4096}}+)</",
+        (rf"{_NAME}{_QUOTE},?(?:\\n|[\s+-]){{0,64}}+{_QUOTE}value{_QUOTE}: {{0,8}}+", _WORD),
+        (rf"<{_NAME}>", _ELEMENT_TEXT),
     )
 )
+"""Pairs of patterns: one that ends where a named value starts, and one for the value."""
 _SHAPES: Final = re.compile(
     r"""://[^\s/:@"']{0,256}+:(?!\d{1,5}/)(?P<url>[^\s"']{1,256})@(?=[\w\[])"""
     r"|(?<![\w.-])[\w.-]{1,64}+:(?P<dsn>\S{1,256}?)@(?:tcp|unix)\("
+    r"|\b(?:mysql|mariadb)\w{0,8}+ [^\n]{0,128}?(?<= )-p(?P<flag>[^\s\"']++)"
     r"|hooks\.slack\.com/services/(?P<hook>[\w/]{20,}+)"
     r"|(?<![\w-])(?P<token>eyJ[\w-]{8,}+\.[\w-]{8,}+\.[\w-]{8,}+"
     r"|(?:gh[pousr]_|github_pat_|glpat-|xox[abprs]-|[sr]k_(?:live|test)_|sk-(?:ant|proj)-|AIza|hvs\.)[\w-]{16,}+)",
@@ -76,11 +81,11 @@ def mask_value(value: Any, name: str = "") -> Any:
         names: dict[str, str] = {"value": label if isinstance(label, str) else name}
         return {key: mask_value(child, names.get(key, str(key))) for key, child in value.items()}
     if isinstance(value, list):
-        flags = ["", *(each if re.fullmatch(r"--?[\w.-]+", str(each)) else "" for each in value)]
+        flags = [name, *(each if re.fullmatch(r"--?[\w.-]+", str(each)) else name for each in value)]
         return [
             mask_value(each, "" if str(each)[:2] == "--" else flag) for flag, each in zip(flags, value, strict=False)
         ]
-    if type(value) in (str, int) and _is_password(name, str(value)):
+    if type(value) in (str, int) and _is_password_name(name) and _is_literal(str(value)):
         return CREDENTIAL_MASK
     return mask_text(value) if isinstance(value, str) else value
 
@@ -107,21 +112,32 @@ def check_masked_write(sent: Any, stored: Any) -> None:
         raise Rejected("masked_value", "The object has masked values, so a JSON patch cannot copy or move its fields.")
 
 
-def _is_password(name: str, value: str) -> bool:
+def _is_password_name(name: str) -> bool:
     words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|[-. ]", "_", name[-253:]).lower()
-    if not _PASSWORD_NAME.search(words) or _NAMES_A_SECRET.search(words):
-        return False
+    return bool(_PASSWORD_NAME.search(words)) and not _NAMES_A_SECRET.search(words)
+
+
+def _is_literal(value: str) -> bool:
+    """Whether it can be the password itself, unlike a switch, a path or a reference to a variable."""
     return value != HIDDEN and not _NO_PASSWORD.fullmatch(value.strip())
 
 
 def _password_spans(text: str) -> Iterator[tuple[int, int]]:
     for found in _SHAPES.finditer(text):
         assert found.lastgroup is not None
-        if not _NO_PASSWORD.fullmatch(found[found.lastgroup]):
+        if _is_literal(found[found.lastgroup]):
             yield found.span(found.lastgroup)
-    for pattern in _NAMED_VALUES:
-        for found in pattern.finditer(text):
-            group = "plain" if found["plain"] is not None else "quoted"
-            is_prose = found.start() >= 2 and _PROSE.match(text, found.start() - 2) and "pass" not in found["name"]
-            if _is_password(found["name"], found[group]) and not is_prose:
-                yield found.span(group)
+    for names, values in _NAMED_VALUES:
+        yield from _named_spans(text, names, values)
+
+
+def _named_spans(text: str, names: re.Pattern[str], values: re.Pattern[str]) -> Iterator[tuple[int, int]]:
+    position = 0
+    while found := names.search(text, position):
+        position = found.end()
+        is_prose = _PROSE.match(text, max(found.start() - 2, 0)) and "pass" not in found["name"].lower()
+        if _is_password_name(found["name"]) and not is_prose and (value := values.match(text, position)):
+            position = value.end()
+            group = "plain" if value["plain"] is not None else "quoted"
+            if _is_literal(value[group]):
+                yield value.span(group)

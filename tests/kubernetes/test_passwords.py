@@ -42,6 +42,8 @@ async def masked(cluster, namespace):
         'Name:"DB_PASSWORD", Value:"@"',
         "mysql --password @ --user shop",
         "requirepass @",
+        "mysqldump -u root -p@ shop",
+        "DB_PASSWORD_READONLY=@",
         "<password>@</password>",
     ],
 )
