@@ -1,6 +1,7 @@
 """Random schemas, rows and statements, with another writer at work. DATABASE_EXAMPLES sets the number of examples.
 
-The page is the oracle: applying its entries to the tables must give exactly what the database then holds.
+The page is the oracle: applying its entries to the tables must give exactly what the database then holds. Nested
+triggers keep a log and a total and may delete tags. Every write is retried, and a column may be added before its undo.
 """
 
 import asyncio
@@ -15,14 +16,21 @@ from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from adapters._database import _marker_store
+from adapters._database._write import SQL_WRITE
 from execution.api.model import Rejected
+from tests.database.test_write_statements import trigger
 from tests.database.writing import Writer
 
 TABLES = ("t0", "t1", "t2")
 COLUMNS = ("id", "parent", "n", "s")
 RULES = ("CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT")
 FAILURES = (psycopg.Error, sqlite3.Error)
+SIDE_TABLES = """
+    CREATE TABLE log (row_id integer); CREATE TABLE total (id integer PRIMARY KEY, n integer);
+    CREATE TABLE tag (id integer PRIMARY KEY); INSERT INTO total VALUES (1, 0); INSERT INTO tag VALUES (2), (6)"""
 tables = st.sampled_from(TABLES)
+events = st.dictionaries(st.sampled_from(["insert", "update", "delete"]), tables)
+added_columns = st.none() | st.tuples(tables, st.sampled_from(["id > 4", "id = 1"]))
 ids = st.integers(1, 5)
 texts = st.sampled_from(["NULL", "'NULL'", "''", "'100%'", "':a;'", "'it''s'"])
 conditions = st.one_of(
@@ -30,6 +38,7 @@ conditions = st.one_of(
     ids.map("id <= {}".format),
     ids.map("parent = {}".format),
     st.just("s IS NOT NULL"),
+    tables.map("id = (SELECT min(id) FROM {} WHERE s IS NULL)".format),
     tables.map("id IN (SELECT parent FROM {})".format),
 )
 assignments = st.one_of(
@@ -46,11 +55,12 @@ statements = st.one_of(
     st.builds("INSERT INTO {} VALUES {}{}".format, tables, rows, conflicts),
     st.builds("INSERT INTO {} SELECT id + 30, NULL, n + 30, s FROM {} WHERE {}".format, tables, tables, conditions),
 )
+others = st.none() | statements
 
 
 @st.composite
 def schemas(draw):
-    script = [f"DROP TABLE IF EXISTS {name}" for name in reversed(TABLES)]
+    script = [f"DROP TABLE IF EXISTS {name}" for name in (*reversed(TABLES), "log", "total", "tag")]
     for index, name in enumerate(TABLES):
         parent = draw(st.sampled_from(TABLES[: index + 1]))
         rules = f"ON DELETE {draw(st.sampled_from(RULES))} ON UPDATE {draw(st.sampled_from(RULES))}"
@@ -61,11 +71,36 @@ def schemas(draw):
         )
         values = (f"({n}, {draw(st.integers(1, n if parent == name else 4))}, {n}, {draw(texts)})" for n in range(1, 5))
         script.append(f"INSERT INTO {name} VALUES {', '.join(values)}")
-    return ";".join(script)
+    return ";".join([*script, SIDE_TABLES])
+
+
+def nested_triggers(db, events, deletes):
+    """Each event logs its row. The log's own trigger counts it, and may delete a tag."""
+    script = "" if db.is_sqlite else "DROP FUNCTION IF EXISTS logged, on_insert, on_update, on_delete CASCADE;"
+    tidy = "; DELETE FROM tag WHERE id = NEW.row_id" if deletes else ""
+    script += trigger(db, "logged", "AFTER INSERT", "log", f"UPDATE total SET n = n + 1{tidy}")
+    for action, table in events.items():
+        row = "OLD" if action == "delete" else "NEW"
+        script += trigger(db, f"on_{action}", f"AFTER {action}", table, f"INSERT INTO log VALUES ({row}.id)")
+    return script
+
+
+def side_counts(db):
+    return db.read("SELECT (SELECT count(*) FROM log), (SELECT count(*) FROM tag), n FROM total")[0]
+
+
+def require_reported(db, earlier, result):
+    """The result must have the true numbers of logged and deleted rows, and mention the total if that changed."""
+    logged, tags, total = (now - before for now, before in zip(side_counts(db), earlier, strict=True))
+    reported = {each["table"]: each for each in (result.output or {}).get("by_triggers", ())}
+    expected = {"log": (logged, 0, 0), "tag": (0, 0, -tags), "total": (0, min(total, 1), 0)}
+    found = {name: (each["inserted"], each["updated"], each["deleted"]) for name, each in reported.items()}
+    assert found == {name: counts for name, counts in expected.items() if any(counts)}
+    return -tags
 
 
 def read(db):
-    found = db.read(" UNION ALL ".join(f"SELECT '{name}', * FROM {name}" for name in TABLES))
+    found = db.read(" UNION ALL ".join(f"SELECT '{name}', {', '.join(COLUMNS)} FROM {name}" for name in TABLES))
     return {(row[0], row[1]): dict(zip(COLUMNS, row[1:], strict=True)) for row in found}
 
 
@@ -104,17 +139,51 @@ async def attempt(db, proposed, other):
     def interfering(call):
         with contextlib.suppress(*FAILURES):
             db.sql(other or "SELECT 1")
-        states.append(read(db))
+        states.extend([read(db), side_counts(db)])
         return claimed(call)
 
     with patch.object(_marker_store, "claimed", interfering), patch("adapters._database._undo.claimed", interfering):
         try:
             await proposed.apply()
         except Rejected as error:
-            assert read(db) == states[0]
+            assert [read(db), side_counts(db)] == states
             return states[0], error.code
     assert read(db) == as_shown(states[0], proposed.changes)
+    deleted_tags = require_reported(db, states[1], proposed.result)
+    assert proposed.irreversible or not deleted_tags
     return states[0], ""
+
+
+async def retry(db, proposed):
+    """Sending it again must return the first result and change nothing."""
+    state = (read(db), side_counts(db), proposed.result)
+    await proposed.apply()
+    assert (read(db), side_counts(db), proposed.result) == state
+
+
+async def require_true_repeat(writer, proposed):
+    """An identical call may count as new only if it sets the same values on the same rows."""
+    if SQL_WRITE.is_idempotent(proposed.call.args):
+        with contextlib.suppress(Rejected):
+            if await SQL_WRITE.still_shows(proposed.call) is False:
+                again = await writer.propose(*((each.sql, each.rows) for each in proposed.call.args.statements))
+                assert [(each.name, each.after) for each in again.changes] == [
+                    (each.name, each.after) for each in proposed.changes
+                ]
+
+
+async def undo_after_migration(db, proposed, table, condition):
+    """The values that someone has put into a new column must survive the undo."""
+    db.sql(f"ALTER TABLE {table} ADD extra text")
+    db.sql(f"UPDATE {table} SET extra = 'kept' WHERE {condition}")
+    kept = f"SELECT count(extra) FROM {table}"
+    count = db.read(kept)
+    try:
+        await proposed.undo()
+    except Rejected as error:
+        if error.code != "changed_since":
+            raise
+    assert db.read(kept) == count
 
 
 def is_refused_by_database(db, texts):
@@ -125,7 +194,7 @@ def is_refused_by_database(db, texts):
     return False
 
 
-async def play(db, writer, texts, before_write, before_undo):
+async def play(db, writer, texts, before_write, before_undo, added_column, deletes_tags):
     start = read(db)
     try:
         proposed = await propose_with_right_counts(writer, texts)
@@ -138,14 +207,26 @@ async def play(db, writer, texts, before_write, before_undo):
     if sum(each.count for each in proposed.changes) > len(proposed.changes):
         return "too many rows for the page"
     before, refusal = await attempt(db, proposed, before_write)
+    if refusal == "not_undoable":
+        assert before != start or (await propose_with_right_counts(writer, texts)).irreversible
+        if before == start:
+            assert (await attempt(db, await propose_with_right_counts(writer, texts), None))[1] == ""
+        return "asked again"
     if refusal:
         assert before != start or is_refused_by_database(db, texts), refusal
         return "refused at the write"
+    await retry(db, proposed)
+    await require_true_repeat(writer, proposed)
+    if added_column:
+        await undo_after_migration(db, proposed, *added_column)
+        return "column added"
     written = read(db)
     undo = await proposed.propose_undo()
     undone_from, refusal = await attempt(db, undo, before_undo)
-    if undone_from == written:
+    if undone_from == written and not (refusal == "changed_since" and deletes_tags):
         assert (refusal, read(db)) == ("", before)
+    if not refusal:
+        await retry(db, undo)
     return "undo refused" if refusal else "undone"
 
 
@@ -166,10 +247,14 @@ async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_the
         database=None,
         suppress_health_check=list(HealthCheck),
     )
-    @given(schemas(), st.lists(statements, min_size=1, max_size=3), st.none() | statements, st.none() | statements)
-    def check(schema, texts, before_write, before_undo):
+    @given(
+        schemas(), events, st.booleans(), st.lists(statements, min_size=1, max_size=3), others, others, added_columns
+    )
+    def check(schema, logged, deletes, texts, before_write, before_undo, added_column):
         db.sql(f"PRAGMA foreign_keys = OFF; {schema}" if db.is_sqlite else schema)
-        outcome = asyncio.run_coroutine_threadsafe(play(db, writer, texts, before_write, before_undo), loop).result()
+        db.sql(f"{nested_triggers(db, logged, deletes)} DELETE FROM {writer.client.settings.marker}")
+        playing = play(db, writer, texts, before_write, before_undo, added_column, bool(logged) and deletes)
+        outcome = asyncio.run_coroutine_threadsafe(playing, loop).result()
         event(outcome)
         outcomes[outcome] += 1
 
