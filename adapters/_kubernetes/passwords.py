@@ -26,7 +26,7 @@ _NO_PASSWORD: Final = re.compile(
     re.IGNORECASE,
 )
 
-_NAME: Final = r"(?<![\w.-])(?P<name>[\w.-]{0,80}(?:pass|pw|secret|token|key|credential|masterauth)\w{0,12}+)"
+_NAME: Final = r"(?<![\w.-])(?P<name>[\w.-]{0,80}(?:pass|pw|secret|token|key|credential|masterauth)\w{0,24}+)"
 _QUOTE: Final = r"""(?:\\{0,8}+["'])?"""
 _QUOTED: Final = r"""(?P<quote>\\{0,8}+["'])(?P<quoted>[^\n]{0,4096}?)(?<!\\)(?P=quote)"""
 _WORD: Final = re.compile(_QUOTED + r"""|(?P<plain>(?![{\[])(?:(?![&;,] ?[\w ]{1,32}=|\\n|`(?:\W|$))[^\s"'])+)""")
