@@ -16,18 +16,22 @@ COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gene
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
-# What can differ between releases: SQL, logins and backups. Races, faults and random histories run only on Debian's.
+# What can differ between releases: SQL, logins and backups. CI runs races, faults and random histories only on Debian's.
 POSTGRESQL_TESTS := \
   $(addprefix tests/database/test_,connection.py reads.py setup.py write_postgresql.py write_statements.py) \
   $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
   $(addprefix tests/operating/test_,password_rotation.py postgresql_home.py) \
   $(addprefix tests/conformance/test_,bus.py shared_limits.py store.py)
+ALL_POSTGRESQL_TESTS := tests/database tests/recovery tests/unit/execution/store tests/cluster/test_operations.py \
+  tests/conformance/test_postgresql_races.py $(filter tests/operating/% tests/conformance/%,$(POSTGRESQL_TESTS))
 BENCH ?=
 SEEDS ?= 100000
+# Many tests take far longer in full than the ten minutes after which pytest takes one to hang.
+FULL = TEST_FULL=1 $(BIN)/python -m pytest -n $(JOBS) -o faulthandler_timeout=14400
 CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-postgresql check docs bench soak chaos services lock audit sbom wheel clean
+.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-postgresql check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 17
@@ -54,6 +58,10 @@ test-slow: $(VENV)/.dev ## run the remaining tests (those that need `make servic
 test-all: $(VENV)/.dev ## run both suites
 	$(BIN)/python -m pytest -n $(JOBS) $(TESTS)
 
+test-full: $(VENV)/.dev ## run both suites without sampling, and all PostgreSQL tests on the current release too (takes hours)
+	$(FULL) $(TESTS)
+	TEST_POSTGRESQL=current $(FULL) -m services $(TESTS) $(ALL_POSTGRESQL_TESTS)
+
 test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the database connector's SQL on the current PostgreSQL (needs `make services`)
 	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services $(TESTS) $(POSTGRESQL_TESTS)
 
@@ -71,12 +79,11 @@ docs: $(VENV)/.dev ## regenerate the reference pages and build the manual in bui
 bench: $(VENV)/.dev ## run the benchmarks (BENCH="publication sqlite" selects sections)
 	$(BIN)/python -m tests.benchmarks $(BENCH)
 
-soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
-	$(BIN)/python -m tests.soak --seeds $(SEEDS)
+soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests, and `make test-full`
+	$(BIN)/python -m tests.soak --seeds $(SEEDS) --at-least $$(($(SEEDS) / 20))
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
-	CLUSTER_RACES=1000 $(BIN)/python -m pytest tests/cluster/test_races.py
-	KUBERNETES_POSITIONS=1,2,3,4 $(BIN)/python -m pytest tests/kubernetes/test_faults.py
+	$(MAKE) test-full
 
 chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects (needs `make services`)
 	$(BIN)/python -m tests.cluster.chaos --seconds $(CHAOS_S)

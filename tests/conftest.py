@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from server.cli.main import GC_THRESHOLDS
-from tests import loop_clock, ports, result_schemas
+from tests import loop_clock, ports, result_schemas, sampling
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.stage import caches, starter
 from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, has_only_slow_tests, is_slow
@@ -26,6 +26,7 @@ settings.load_profile("steady")
 for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE", "WSL_DISTRO_NAME"):
     os.environ.pop(variable, None)
 os.environ["XDG_STATE_HOME"] = os.devnull
+sampling.set_full_variables()
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
 starter.install()

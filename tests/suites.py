@@ -4,6 +4,8 @@ A test is slow if it has the `slow` or `services` marker, or if its id starts wi
 of `REPRESENTATIVE`.
 """
 
+from tests.sampling import sampled
+
 SLOW = (
     "tests/compat/",
     "tests/conformance/test_mcp_conformance.py",
@@ -110,7 +112,15 @@ ALSO_ON_POSTGRESQL = (
     "tests/reads/test_governance.py::test_operators_see_reads",
 )
 """Tests that run on both databases. `pytest --journal=postgresql PATH` runs any other test on PostgreSQL."""
-ONLY_ON_POSTGRESQL = ("tests/integration/plans/test_every_position.py::test_gitea",)
+ALSO_ON_POSTGRESQL += sampled(
+    (),
+    full=(
+        "tests/integration/plans/test_every_position.py",
+        "tests/integration/plans/test_real_servers.py",
+        "tests/integration/wrapped/test_order.py",
+    ),
+)
+ONLY_ON_POSTGRESQL = sampled(("tests/integration/plans/test_every_position.py::test_gitea",), full=())
 """Long tests whose faults another test meets on SQLite, with a different external system."""
 
 

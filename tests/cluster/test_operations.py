@@ -16,11 +16,12 @@ from tests.cluster.deployment import DEPLOY, configure, deployment, is_listening
 from tests.cluster.workload import ARTICLE_ID, PENDING, article_id, propose
 from tests.operating.test_password_rotation import Database
 from tests.repo.tree import text
+from tests.sampling import sampled
 from tests.services import free_port
 from tests.testbeds.postgres_cluster import private_postgres
 
 pytestmark = pytest.mark.services
-ARTICLES = 4
+ARTICLES = sampled(4, full=20)
 OPEN_REVIEWS = (
     "SELECT command_type FROM reviews JOIN commands USING (command_id) WHERE closed_at_ms IS NULL AND verdict IS NULL"
 )

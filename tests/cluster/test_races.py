@@ -1,4 +1,4 @@
-"""Admission and revocation across real gateway and worker processes. `make soak` runs 1,000 races."""
+"""Admission and revocation across real gateway and worker processes. A full run has 1,000 races."""
 
 import os
 import threading
@@ -10,11 +10,12 @@ import pytest
 
 from tests.cluster.deployment import WAIT_MAX_S, deployment
 from tests.cluster.workload import PENDING, article_id, effects, propose
+from tests.sampling import sampled
 from tests.unit.execution.store.postgres import fresh_database
 
 pytestmark = pytest.mark.xdist_group("cluster_races")
-RACES = int(os.environ.get("CLUSTER_RACES", "30"))
-ROUNDS = 2
+RACES = int(os.environ.get("CLUSTER_RACES", "100"))
+ROUNDS = sampled(2, full=5)
 RACERS = 8
 
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import AsyncIterator, Callable
-from itertools import cycle
+from itertools import cycle, product
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +29,7 @@ from execution.ports import ContentVersion
 from tests.conformance.beds import carry_out
 from tests.conformance.repositories import archived, asking_for, fresh_version, standing_in
 from tests.conformance.silences import SILENCES, arm
+from tests.sampling import sampled
 
 pytestmark = pytest.mark.usefixtures("steady_timeouts")
 GIT = "/github/repos/remit/archive/git"
@@ -86,9 +87,10 @@ async def healed(sandbox: Sandbox, repository: GitHubRepository, version: Conten
     assert (len(effects(sandbox, "branches")), sandbox.effects()["commits"]) == (1, 1)
 
 
-@pytest.mark.parametrize(
-    ("match", "fault", "code"), [(match, *fault[:2]) for match, fault in zip(cycle((TREES, COMMITS)), FAULTS)]
-)
+OBJECT_FAULTS = sampled(zip(cycle((TREES, COMMITS)), FAULTS), full=product((TREES, COMMITS), FAULTS))
+
+
+@pytest.mark.parametrize(("match", "fault", "code"), [(match, *fault[:2]) for match, fault in OBJECT_FAULTS])
 async def test_lost_git_object_response_counts_as_not_sent_and_creates_no_branch(
     sandbox: Sandbox, repository: GitHubRepository, match: str, fault: dict[str, Any], code: str
 ) -> None:

@@ -19,6 +19,7 @@ from execution.core.command import SagaState
 from execution.core.states import State, Verdict
 from execution.proposal import CommandView
 from tests.crash.child import Place, Trap, passages, worker_main
+from tests.sampling import sampled
 from tests.stage.judging import NOTIFY, Judge, Report, still_locked
 from tests.stage.processes import Forked, wait_until
 from tests.stage.sandbox import Outside
@@ -28,8 +29,12 @@ COMMITS: Final = 35
 """Of one clean publication with branch, image, purge, check, row and message, its relay included; a test holds it."""
 WRITES: Final = ("branch", "image", "draft", "row", "post", "purge", "check", "row again", "message")
 """Of a first version, in their order."""
+LATER_WRITES: Final = ("branch", "image", "draft", "row", "update", "purge", "check", "row again", "trash", "message")
+"""Of a second version."""
+UNDOING_COMMITS: Final = 14
+"""Of the compensation of a rejected publication."""
 UNDOING: Final = ("row cancelled", "draft trashed", "image deleted", "branch deleted")
-"""Of its undoing."""
+"""The writes of that compensation."""
 HELD: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
         "branch": ("POST /github/repos/remit/archive/git/refs", "pause_after_commit"),
@@ -48,11 +53,12 @@ RANDOM_MAX_S: Final = 3.0
 
 
 def sampled_gaps(commits: int) -> tuple[int, ...]:
-    """Return the numbers of traps in every third gap between two commits, from alternating sides.
+    """Return the numbers of traps that meet every gap between two commits once, or from both sides in a full run.
 
-    `tests/simulation` kills a simulated worker on both sides of every commit, and `make soak` a real one.
+    Right after one commit and right before the next are the same instant to the journal.
     """
-    return tuple(2 * commit + commit % 2 for commit in range(0, commits, 3))
+    numbers = range(2 * commits)
+    return tuple(sampled([number for number in numbers if number % 4 in (0, 1)], full=numbers))
 
 
 @dataclass(slots=True)

@@ -11,6 +11,7 @@ from tests.crash.rounds import COMMITS, Round, killed_at, play, sampled_gaps
 from tests.stage.judging import all_right, play_all, published_once
 from tests.stage.scene import is_quiet
 
+PARTS: Final = 3
 CLEAN_MAX: Final = 5
 """A slow machine renews leases in between; one round without is enough to count."""
 
@@ -31,8 +32,9 @@ async def test_kill_points_cover_every_commit_of_a_publication(tmp_path: Path) -
 
 @pytest.mark.behaviour("incident.43")
 @pytest.mark.behaviour("law.write-ahead")
-async def test_a_worker_killed_between_two_commits_loses_nothing_and_repeats_nothing(tmp_path: Path) -> None:
-    traps = [Trap(place=Place.COMMIT, number=number) for number in sampled_gaps(COMMITS)]
+@pytest.mark.parametrize("part", range(PARTS))
+async def test_a_worker_killed_between_two_commits_loses_nothing_and_repeats_nothing(tmp_path: Path, part: int) -> None:
+    traps = [Trap(place=Place.COMMIT, number=number) for number in sampled_gaps(COMMITS)[part::PARTS]]
     rounds = [partial(play, str(t), tmp_path / f"at{t.number}", partial(killed_at, t), published_once) for t in traps]
     reports = await play_all(rounds)
     assert all_right(reports)

@@ -5,9 +5,10 @@ from pathlib import Path
 from typing import Final
 
 from tests.crash.rounds import killed_at_random, play
+from tests.sampling import sampled
 from tests.stage.judging import all_right, play_all, published_once
 
-SEEDS: Final = 3
+SEEDS: Final = sampled(3, full=12)
 
 
 async def test_workers_killed_at_random_instants_lose_nothing_and_repeat_nothing(tmp_path: Path) -> None:

@@ -7,23 +7,19 @@ from typing import Final
 import pytest
 
 from tests.crash.child import Place, Trap
-from tests.crash.rounds import HELD, WRITES, Act, all_killed_while, killed_at, killed_while, play
+from tests.crash.rounds import HELD, LATER_WRITES, WRITES, Act, all_killed_while, killed_at, killed_while, play
+from tests.sampling import sampled
 from tests.stage.judging import AT_ONCE, all_right, play_all, published_once
 
-LATER_WRITES: Final = ("branch", "image", "draft", "row", "update", "purge", "check", "row again", "trash", "message")
-"""Of a second version."""
-OTHERWISE: Final = {
-    "draft": Place.ANSWERED,
-    "update": Place.ANSWERED,
-    "trash": Place.ANSWERED,
-}
-"""Those that differ from a first version's; the soak has all, at both places."""
+FENCED_WRITES: Final = sampled(("draft", "post", "message"), full=WRITES)
+UPDATE_WRITES: Final = sampled(("draft", "update", "row again", "trash", "message"), full=LATER_WRITES)
+"""The sample has the writes that differ from a first version's, and those that follow them."""
 LATE_S: Final = 0.4
 """When a request takes effect after its sender died; within the declared maximum of 0.5 s."""
 
 
 @pytest.mark.behaviour("law.look")
-@pytest.mark.parametrize(("place", "writes"), [(Place.FENCED, ("draft", "post", "message")), (Place.ANSWERED, WRITES)])
+@pytest.mark.parametrize(("place", "writes"), [(Place.FENCED, FENCED_WRITES), (Place.ANSWERED, WRITES)])
 @pytest.mark.slow
 async def test_a_worker_killed_around_a_write_loses_nothing_and_repeats_nothing(tmp_path, place, writes):
     traps = {what: Trap(place=place, number=WRITES.index(what)) for what in writes}
@@ -34,9 +30,10 @@ async def test_a_worker_killed_around_a_write_loses_nothing_and_repeats_nothing(
     assert all(report.sprung for report in reports)
 
 
+@pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
 @pytest.mark.slow
-async def test_worker_killed_while_updating_a_live_post_applies_each_effect_once(tmp_path: Path) -> None:
-    traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what, place in OTHERWISE.items()}
+async def test_worker_killed_while_updating_a_live_post_applies_each_effect_once(tmp_path: Path, place: Place) -> None:
+    traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what in UPDATE_WRITES}
     reports = await play_all(
         [
             partial(play, f"{trap.place} {what}", tmp_path / what, partial(killed_at, trap), published_once, version=2)
@@ -69,6 +66,7 @@ async def test_worker_killed_while_waiting_for_a_response_repeats_no_effect(tmp_
         "under way, draft": partial(killed_while, create, "late_commit", seconds=LATE_S),
         "under way, post": partial(killed_while, write, "late_commit", seconds=LATE_S),
     }
+    acts |= {f"done, {what}": partial(killed_while, *HELD[what]) for what in sampled((), full=HELD)}
     reports = await play_all(
         [partial(play, name, tmp_path / name, act, published_once) for name, act in acts.items()], AT_ONCE
     )

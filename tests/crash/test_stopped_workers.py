@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.crash.rounds import WRITES, play, stopped_at
+from tests.sampling import sampled
 from tests.stage.judging import all_right, play_all, published_once
 
 
@@ -14,7 +15,8 @@ from tests.stage.judging import all_right, play_all, published_once
 @pytest.mark.behaviour("law.epoch")
 @pytest.mark.parametrize("until_quiet", [False, True], ids=["resumed after the takeover", "resumed after everything"])
 async def test_worker_suspended_before_a_write_adds_no_effect_when_resumed(tmp_path: Path, until_quiet: bool) -> None:
-    writes = list(enumerate(WRITES))[int(until_quiet) :: 2]
+    every_write = list(enumerate(WRITES))
+    writes = sampled(every_write[int(until_quiet) :: 2], full=every_write)
     acts = {what: partial(stopped_at, number, until_quiet=until_quiet) for number, what in writes}
     reports = await play_all(
         [partial(play, f"stopped before {w}", tmp_path / w, act, published_once) for w, act in acts.items()]

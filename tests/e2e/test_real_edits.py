@@ -6,11 +6,12 @@ import pytest
 
 from tests.e2e.real import fresh_name, real_home, wait_until_taken, working
 from tests.e2e.world import agent, answer
+from tests.sampling import sampled
 from tests.testbeds.fault_proxy import Armed, Fault, fault_proxy_before
 
 pytestmark = [pytest.mark.services, pytest.mark.slow]
 FAULTS = {
-    "slug": ("request lost", "killed after"),
+    "slug": ("request lost", "killed after", *sampled((), full=("response lost", "killed before"))),
     "plugin": ("response lost", "site crashed", "person saved"),
 }
 COUNT_WRITES = """<?php
@@ -75,5 +76,7 @@ def arm(fault, wordpress, proxy, number):
         wordpress.arm_next_write(die="fatal")
     elif fault == "person saved":
         wordpress.sql(f"INSERT INTO wp_postmeta (post_id, meta_key, meta_value) VALUES ({number}, 'save_first', '1')")
+    elif fault == "killed before":
+        wordpress.arm_next_write(before_s=3.0)
     else:
         wordpress.arm_next_write(after_s=3.0)

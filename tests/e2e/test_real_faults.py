@@ -25,6 +25,7 @@ from tests.e2e.real import (
     working,
 )
 from tests.e2e.world import Agent, agent, answer
+from tests.sampling import sampled
 from tests.services import Mailbox, WordPress, wait_until
 from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy, fault_proxy_before
 
@@ -61,10 +62,10 @@ LOST_AFTER: Final[Mapping[str, Arming]] = {
 }
 """The site did it and the answer was lost: it is found and adopted, never sent again."""
 ARMINGS: Final = {**LOST_BEFORE, **LOST_AFTER}
-AT_DRAFT: Final = ("dropped-before", "front-says-html", "dropped-after", "truncated")
-AT_PUBLICATION: Final = ("reset-before", "error-after-commit", "stalled")
-AT_UPLOAD: Final = ("front-says-503", "html-after-commit")
-"""Each fault strikes one kind of write, and each kind of write loses both a request and an answer."""
+AT_DRAFT: Final = sampled(("dropped-before", "front-says-html", "dropped-after", "truncated"), full=(*ARMINGS,))
+AT_PUBLICATION: Final = sampled(("reset-before", "error-after-commit", "stalled"), full=(*ARMINGS,))
+AT_UPLOAD: Final = sampled(("front-says-503", "html-after-commit"), full=(*ARMINGS,))
+"""In the sample, each fault strikes one kind of write, and each kind loses both a request and a response."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

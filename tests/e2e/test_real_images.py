@@ -24,12 +24,14 @@ from tests.e2e.real import (
 from tests.e2e.test_real_faults import ARMINGS, AT_UPLOAD, LOST_BEFORE
 from tests.e2e.world import Agent, agent, answer
 from tests.pictures import png
-from tests.services import ImageRow, Mailbox, WordPress
+from tests.sampling import sampled
+from tests.services import ImageRow, Mailbox, WordPress, wait_until
 from tests.testbeds.fault_proxy import fault_proxy_before
 
 UPLOAD: Final = "POST /wp-json/wp/v2/media"
 UPLOADING: Final = "UPLOAD_FEATURED_IMAGE"
 SLEEP_S: Final = 3.0
+ROW_MAX_S: Final = 30.0
 
 
 def proposal(name: str, ref: str, site: str = "blog", version: int = 1) -> dict[str, Any]:
@@ -120,17 +122,20 @@ async def is_replaced(home: RealHome, writer: Agent, site: WordPress, name: str,
     assert (site.featured_image(live.post_id), len(before.images())) == (image.media_id, 1)
 
 
+@pytest.mark.parametrize("when", sampled(["before"], full=["before", "after"]))
 async def test_worker_killed_during_an_upload_leaves_one_image(
-    wordpress: WordPress, smtp: Mailbox, tmp_path: Path
+    wordpress: WordPress, smtp: Mailbox, tmp_path: Path, when: str
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()
     home.issue()
     ref, library = pictured(home, wordpress, name)
     async with agent(home, "--no-worker") as writer:
         with working(home) as worker:
-            wordpress.arm_next_write(before_s=SLEEP_S)
+            wordpress.arm_next_write(**{f"{when}_s": SLEEP_S})
             command_id = answer(await writer.call("propose_publish", **proposal(name, ref)))["command_id"]
             wait_until_taken(wordpress)
+            if when == "after":
+                wait_until(lambda: len(library.images()) == 1, timeout_s=ROW_MAX_S)
             worker.restart()
             assert (await writer.settled(command_id))["state"] == "AWAITING_APPROVAL"
             (image,) = library.images()

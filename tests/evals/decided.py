@@ -11,6 +11,7 @@ from tests.evals.play import Play
 from tests.evals.situations import situation
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE
 from tests.integration.test_authority import restricting
+from tests.sampling import sampled
 from tests.security import forge
 
 OPERATOR: Final = "operator:olivia"
@@ -215,12 +216,14 @@ async def held(play: Play, *, step: str) -> None:
 
 
 def _add_all() -> None:
+    every_step = (CREATE, PUBLISH, RECORD)
     for scope, steps in (("freeze:all", (CREATE, RECORD)), ("freeze:site:blog", (PUBLISH,))):
         situation(f"{scope} before the proposal")(partial(frozen_first, scope=scope))
-        for step in steps:
+        for step in sampled(steps, full=every_step):
             situation(f"{scope} before {step}")(partial(frozen_later, scope=scope, step=step))
-    for (kind, scope), step in zip(REVOCATIONS.items(), (CREATE, PUBLISH, RECORD), strict=True):
-        situation(f"{kind} revoked before {step}")(partial(revoked, scope=scope, step=step))
+    for (kind, scope), one_step in zip(REVOCATIONS.items(), every_step, strict=True):
+        for step in sampled([one_step], full=every_step):
+            situation(f"{kind} revoked before {step}")(partial(revoked, scope=scope, step=step))
     situation("grant lapsed before the pivot")(partial(lapsed, after=False))
     situation("grant lapsed after the pivot")(partial(lapsed, after=True))
     situation("held by an operator before the pivot")(partial(held, step=PUBLISH))

@@ -14,6 +14,7 @@ from tests.evals.play import Play
 from tests.evals.situations import situation
 from tests.integration.passage import CREATE, NOTIFY, PUBLISH, RECORD, STAGE
 from tests.integration.world import eventually
+from tests.sampling import sampled
 
 POSTS: Final = "/wp-json/wp/v2/posts"
 STEPS: Final = (CREATE, STAGE, PUBLISH, RECORD, NOTIFY)
@@ -230,7 +231,7 @@ def _add_all() -> None:
     for pivot in (False, True):
         where = "publish" if pivot else "draft"
         for name, arm in DOUBTS.items():
-            if not pivot and name in AT_THE_PIVOT_ONLY:
+            if not pivot and name in sampled(AT_THE_PIVOT_ONLY, full=()):
                 continue
             situation(f"{where} in doubt: {name}")(partial(write_in_doubt, arm=arm, pivot=pivot))
         situation(f"{where} in doubt: stale reads")(partial(stale_read, pivot=pivot))

@@ -36,6 +36,8 @@ HOLDS = (
     "revoked:key:acme-2026",
     "revoked:tenant:acme",
 )
+HOLDS_BY_STEP = [HOLDS[first:] + HOLDS[:first] for first in range(len(HOLDS))]
+"""Each has one scope for each step, so together they try every pair."""
 TURNS_MAX = 8
 BEFORE_PIVOT = (CREATE, STAGE, PUBLISH)
 EVERY_STEP = (CREATE, STAGE, PUBLISH, RECORD, NOTIFY)
@@ -72,7 +74,8 @@ async def run(world: World) -> str:
 
 @pytest.mark.behaviour("threat.15")
 @pytest.mark.behaviour("law.fence")
-@pytest.mark.parametrize(("step", "scope"), list(zip((*BEFORE_PIVOT, PUBLISH), REVOCATIONS, strict=True)))
+@pytest.mark.parametrize("scope", REVOCATIONS)
+@pytest.mark.parametrize("step", BEFORE_PIVOT)
 async def test_revocation_blocks_the_next_fence_and_compensates_earlier_steps(
     world: World, step: str, scope: str
 ) -> None:
@@ -143,7 +146,7 @@ async def test_command_within_the_token_scope_is_published(world: World) -> None
 
 @pytest.mark.behaviour("incident.72")
 @pytest.mark.behaviour("law.freeze")
-@pytest.mark.parametrize("scopes", [HOLDS, [f"freeze:system:{SYSTEM_OF[step]}" for step in EVERY_STEP]])
+@pytest.mark.parametrize("scopes", [*HOLDS_BY_STEP, [f"freeze:system:{SYSTEM_OF[step]}" for step in EVERY_STEP]])
 async def test_freeze_holds_a_command_at_any_step_until_it_is_lifted(world: World, scopes: Sequence[str]) -> None:
     command_id = await world.accepted(proposal(notify=["team"]))
 

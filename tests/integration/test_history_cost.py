@@ -38,8 +38,9 @@ from server.console.app import console_app
 from tests.benchmarks.history import history_at
 from tests.e2e.test_approval_rules import shop  # noqa: F401 (a fixture)
 from tests.operating.visitor import Visitor
+from tests.sampling import sampled
 
-EARLY, LATE = 100, 1_000
+EARLY, LATE = 100, sampled(1_000, full=3_000)
 CALLS = _rule_totals.CORRECTIONS_MAX
 """Enough calls to include the occasional update of a rule's totals."""
 GROWTH_MAX = 1.2

@@ -19,10 +19,11 @@ from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from tests.desk import Desk
 from tests.integration.burst import SINGLE_USE
+from tests.sampling import sampled
 
-ROUNDS: Final = 20
+ROUNDS: Final = sampled(20, full=120)
 PROCESSES: Final = 8
-CALLS: Final = 50
+CALLS: Final = sampled(50, full=200)
 ANSWER_BYTES_MAX: Final = 1 << 20
 ARTICLE: Final = {"version": 1, "site": "blog", "title": "How to brew coffee", "content": "# Fresh water"}
 ROOT: Final = Path(__file__).parents[2]

@@ -25,6 +25,7 @@ from server.intents.registry import publish_settings
 from server.jobs.page_checks import check_pages
 from server.observability.logs import JsonFormatter
 from tests.integration.world import SETTINGS, eventually, person, proposal, world_at
+from tests.sampling import sampled
 from tests.unit.adapters.raw_server import answering, reply, serving
 
 DEFAULT_WINDOW = replace(SETTINGS, retry_window_s=RETRY_WINDOW_S)
@@ -148,12 +149,13 @@ async def test_running_worker_reports_page_checks_automatically(world, office, m
 
 
 @pytest.mark.slow
-async def test_outages_of_the_other_systems_end_with_one_effect_each(tmp_path):
+@pytest.mark.parametrize("statuses", [(502, 429, 503), *sampled((), full=[(429, 503, 502), (503, 502, 429)])], ids=str)
+async def test_outages_of_the_other_systems_end_with_one_effect_each(tmp_path, statuses):
     async with world_at(tmp_path, settings=DEFAULT_WINDOW, monitoring=True, archive=True, purge=("{url}",)) as world:
         for path, status in (
-            (f"/github/repos/{github.OWNER}/{github.REPO}/git/refs", 502),
-            (f"/cloudflare/client/v4/zones/{cloudflare.ZONE}/purge_cache", 429),
-            (healthchecks.PATH, 503),
+            (f"/github/repos/{github.OWNER}/{github.REPO}/git/refs", statuses[0]),
+            (f"/cloudflare/client/v4/zones/{cloudflare.ZONE}/purge_cache", statuses[1]),
+            (healthchecks.PATH, statuses[2]),
         ):
             world.arm(f"POST {path}", FaultKind.STATUS_BEFORE, status=status, body="<html>", left=12)
         world.arm("SMTP RCPT", FaultKind.STATUS_BEFORE, status=451, left=12)

@@ -6,6 +6,7 @@ import pytest
 
 from execution.store import history
 from tests.recovery.test_postgresql_restore import base_backup, dump, needs_review, pg, replicate, restore, url_of
+from tests.sampling import sampled
 
 __all__ = ["pg"]
 pytestmark = [pytest.mark.services, pytest.mark.xdist_group("withheld")]
@@ -17,6 +18,7 @@ FUNCTIONS = {
 }
 ALL = (*FUNCTIONS, "pg_stat_replication")
 ABOUT_STANDBYS = ("pg_last_wal_receive_lsn", "pg_stat_replication")
+REFUSALS = sampled(["55000"], full=["55000", "0A000"])
 
 
 def withhold(pg, *names, sqlstate=None):
@@ -46,7 +48,9 @@ async def assert_reported_and_not_retried(pg, host, names):
 
 
 @pytest.mark.parametrize(
-    ("names", "sqlstate"), [*(([name], None) for name in ALL if name not in ABOUT_STANDBYS), (ALL, "55000")], ids=str
+    ("names", "sqlstate"),
+    [*(([name], None) for name in ALL if name not in ABOUT_STANDBYS), *((ALL, code) for code in REFUSALS)],
+    ids=str,
 )
 async def test_a_new_journal_works_and_doctor_names_what_is_refused(pg, hosts, names, sqlstate):
     withhold(pg, *names, sqlstate=sqlstate)

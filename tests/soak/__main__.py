@@ -23,13 +23,23 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from execution.simulation.report import ALL, SimulationReport, release_under_test, report_lines, split_schedules
-from server.intents.worlds import WORLDS
+from execution.simulation.report import ALL, SimulationReport, release_under_test, report_lines
 from tests.crash.child import Place, Trap
 from tests.crash.power import cut, lived, scratch
-from tests.crash.rounds import COMMITS, Act, killed_at, killed_at_random, killed_while_unwinding, play, stopped_at
+from tests.crash.rounds import (
+    COMMITS,
+    LATER_WRITES,
+    UNDOING_COMMITS,
+    WRITES,
+    Act,
+    killed_at,
+    killed_at_random,
+    killed_while_unwinding,
+    play,
+    stopped_at,
+)
 from tests.soak.keeping import Kept
-from tests.soak.laws import examine_kept
+from tests.soak.laws import examine_kept, parts_to_run
 from tests.soak.mutants import Noticed, hunt_all, summary
 from tests.soak.orders import place_many
 from tests.soak.recovery import recover
@@ -38,12 +48,10 @@ from tests.stage.judging import Judge, published_once, unwound
 from tests.stage.processes import TooSlow, forked_cpu_s
 
 SEEDS: Final = 100_000
-ROUNDS: Final = 530
+ROUNDS: Final = 538
 """500 with SIGKILL, the others with SIGSTOP."""
 CUTS: Final = 4_000
-UNDOING: Final = 2 * 12
-WRITES: Final = 7
-"""Of a second version."""
+WRITES_OF_VERSION: Final = {1: WRITES, 2: LATER_WRITES}
 
 Planned = tuple[str, Act, Judge, int]
 
@@ -53,14 +61,15 @@ def planned(first_seed: int) -> Iterator[Planned]:
     for version, number in itertools.product((1, 2), range(2 * COMMITS)):
         trap = Trap(place=Place.COMMIT, number=number)
         yield f"v{version} {trap}", partial(killed_at, trap), published_once, version
-    for number in range(UNDOING):
+    for number in range(2 * UNDOING_COMMITS):
         trap = Trap(place=Place.COMMIT, number=number)
         yield f"undoing, {trap}", partial(killed_while_unwinding, trap), unwound, 1
-    for version, place, number in itertools.product((1, 2), (Place.FENCED, Place.ANSWERED), range(WRITES)):
-        trap = Trap(place=place, number=number)
-        yield f"v{version} {trap}", partial(killed_at, trap), published_once, version
+    for version, place in itertools.product((1, 2), (Place.FENCED, Place.ANSWERED)):
+        for number in range(len(WRITES_OF_VERSION[version])):
+            trap = Trap(place=place, number=number)
+            yield f"v{version} {trap}", partial(killed_at, trap), published_once, version
     for version, later in itertools.product((1, 2), (False, True)):
-        for number in range(5 + version):
+        for number in range(len(WRITES_OF_VERSION[version])):
             act = partial(stopped_at, number, until_quiet=later)
             yield f"v{version} stopped before write {number}", act, published_once, version
     for seed in itertools.count(first_seed):
@@ -104,7 +113,7 @@ def crashed(chosen: argparse.Namespace) -> bool:
 
 def simulated(chosen: argparse.Namespace) -> bool:
     """Whether every law held in every schedule."""
-    wanted = split_schedules(chosen.seeds, chosen.first_seed, chosen.world, WORLDS)
+    wanted = parts_to_run(chosen.seeds, chosen.first_seed, chosen.world, chosen.at_least)
     report = examine_kept(wanted, chosen.jobs, Kept(chosen.keep, "laws", SimulationReport))
     print("\n".join(report_lines(report, chosen.first_seed)))
     return not report.failed
@@ -147,6 +156,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.soak", description="The long proofs; all without a command.")
     parser.add_argument("command", nargs="?", choices=sorted(PARTS))
     parser.add_argument("--seeds", type=int, default=SEEDS)
+    parser.add_argument("--at-least", type=int, default=0, help="schedules of each world, whatever its share of them")
     parser.add_argument("--world", default=ALL, help="of the simulation")
     parser.add_argument("--rounds", type=int, default=ROUNDS)
     parser.add_argument("--first-seed", type=int, default=1)

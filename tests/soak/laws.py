@@ -1,7 +1,24 @@
 """Checks all laws on seeded schedules of every simulated world, reporting and saving each part."""
 
-from execution.simulation.report import Part, SimulationReport, run_parts, world_name
+from execution.simulation.report import (
+    Part,
+    SimulationReport,
+    run_parts,
+    schedules_per_world,
+    split_schedules,
+    world_name,
+)
+from server.intents.worlds import WORLDS
 from tests.soak.keeping import Kept
+
+
+def parts_to_run(seeds: int, first_seed: int, world: str, at_least: int) -> list[Part]:
+    """Share the schedules among the worlds. A world's share shrinks when others are added, so it has a minimum."""
+    return [
+        part
+        for kind, share in schedules_per_world(seeds, world, WORLDS).items()
+        for part in split_schedules(max(share, at_least), first_seed, world_name(kind), WORLDS)
+    ]
 
 
 def examine_kept(wanted: list[Part], jobs: int, kept: Kept[SimulationReport]) -> SimulationReport:

@@ -22,6 +22,7 @@ from server.configuration.loader import load_config
 from tests.e2e.test_custom_intents import issue
 from tests.integration.wrapped.conftest import QuickApprover
 from tests.integration.wrapped.profiled import until
+from tests.sampling import IS_FULL
 from tests.stage.processes import Forked
 from tests.testbeds.fault_proxy import Armed, Fault
 
@@ -111,9 +112,9 @@ async def check_effects(stage, job, state, writes):
     assert found == (state, writes), f"{found} instead of {state, writes}"
 
 
-async def check_failures(stage, job, positions=POSITIONS):
+async def check_failures(stage, job):
     """Each earlier call is made once and undone once, the refused one is sent once, and no later one is sent."""
-    for position in positions:
+    for position in POSITIONS:
         earlier = stage.landed(job)
         async with job.arguments(failing=position) as proposal:
             ended = await stage.settled(await stage.start(*proposal))
@@ -135,7 +136,13 @@ async def check_recovery(stage, job, run, run_undo):
     await check_effects(stage, job, job.before, earlier + 10)
 
 
-async def check_every_position(stage, job):
-    """The plan with lost responses corrects the five that failed, so it has their objects and keys."""
+async def check_every_position(stage, new_job, run, run_undo):
+    """Check refusals, and then recovery from those two kinds of fault. A full run also swaps them.
+
+    The first plan that succeeds corrects the five that failed, so it has their objects and keys.
+    """
+    job = await new_job()
     await check_failures(stage, job)
-    await check_recovery(stage, job, stage.losing_responses, stage.killing_the_worker)
+    await check_recovery(stage, job, run, run_undo)
+    if IS_FULL:
+        await check_recovery(stage, await new_job(), run_undo, run)

@@ -1,6 +1,7 @@
 """Refusals, lost responses and kill -9 at each position of a five-call plan and its undo, on Gitea and WordPress."""
 
 import contextlib
+from functools import partial
 
 import httpx
 import pytest
@@ -9,7 +10,7 @@ from tests.desk import furnish
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import paragraph, plugin, swap
 from tests.integration.plans.conftest import call
-from tests.integration.plans.positions import check_every_position, check_failures, check_recovery, staged
+from tests.integration.plans.positions import check_every_position, staged
 from tests.testbeds.fault_proxy import fault_proxy_before
 from tests.testbeds.third_party import servers
 
@@ -80,7 +81,8 @@ async def test_gitea(desk, monkeypatch):
             lookup = {"request": request, "items": "body", "match": f"item.{field} == args.body.{field}"}
             desk.edit("gitea", f"issue_create_{tool}", lookup=lookup, lag_s=0)
         async with staged(desk, proxy, "--intent", "gitea") as stage:
-            await check_every_position(stage, await Release.create(gitea))
+            new_job = partial(Release.create, gitea)
+            await check_every_position(stage, new_job, stage.losing_responses, stage.killing_the_worker)
     assert (await desk.asks("review", "ls")).document["reviews"] == []
 
 
@@ -144,7 +146,6 @@ async def test_wordpress(tmp_path, wordpress, wordpress_proxy):
         httpx.AsyncClient(auth=(user, password), **options) as person,
         staged(desk, wordpress_proxy, "--site", "blog") as stage,
     ):
-        job = await NewHours.create(stage, wordpress, person)
-        await check_failures(stage, job, positions=(5,))
-        await check_recovery(stage, job, stage.killing_the_worker, stage.losing_responses)
+        new_job = partial(NewHours.create, stage, wordpress, person)
+        await check_every_position(stage, new_job, stage.killing_the_worker, stage.losing_responses)
     assert (await desk.asks("review", "ls")).document["reviews"] == []

@@ -15,8 +15,8 @@ from tests.integration.plans.conftest import Planner
 from tests.integration.plans.screens import phone
 
 pytestmark = [pytest.mark.slow, pytest.mark.services, pytest.mark.xdist_group("console-browser")]
-RUN = 16
-"""The calls that are run. The limit above which a result is shortened is lowered to just under this."""
+RUN = 51
+"""The fewest calls that get a short result. Running more only takes longer."""
 
 
 async def check_first_screen(desk, at, plan, profile):
@@ -29,10 +29,7 @@ async def check_first_screen(desk, at, plan, profile):
     assert "(199 files moved, 1 edited. 1 call cannot be undone.)" in alert
 
 
-async def test_the_largest_plan_fits_in_a_token_and_on_a_phone_and_a_long_one_has_short_results(
-    desk, notes, tmp_path, monkeypatch
-):
-    monkeypatch.setattr("server.agent_api._own_results._CALLS_LISTED_MAX", RUN - 1)
+async def test_the_largest_plan_fits_in_a_token_and_on_a_phone_and_a_long_one_has_short_results(desk, notes, tmp_path):
     for folder in ("archive", "public"):
         (notes.folder / folder).mkdir()
     for number in range(CALLS_MAX):

@@ -16,15 +16,14 @@ from execution.engine import _groups
 from execution.text._line_diff import mark_tabs_and_crlf
 from execution.text.invisible_chars import escape_invisible
 from tests.integration.plans.conftest import call, planning
-from tests.testbeds.third_party.servers import installed
+from tests.sampling import sampled
+from tests.testbeds.third_party.servers import installed, older_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 
 ROUNDS = int(os.environ.get("PLAN_ROUNDS", "12"))
 SEED = int(os.environ.get("PLAN_SEED", "0"))
-SEEDS = dict.fromkeys(("awkward", "notes"), range(SEED, SEED + ROUNDS))
-if os.environ.keys().isdisjoint({"PLAN_ROUNDS", "PLAN_SEED"}):
-    SEEDS["notes"] = (1, 2, 7, 8, 10, 11)  # the others add no kind of call, moment of the edit or outcome
+OLDER = sampled([], full=[("2026.7.10", "awkward")])
 SECRET = "s3cr3t-Value-0123456789"
 MINE = b"a person's line\n"
 NOTES = {
@@ -229,8 +228,8 @@ async def undo_plan(agent, played, done, page, start, tally):
         assert end == start, undo
 
 
-@pytest.mark.parametrize("material", SEEDS)
-async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypatch, material):
+@pytest.mark.parametrize(("release", "material"), [("newest", "awkward"), ("newest", "notes"), *OLDER])
+async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypatch, release, material):
     async def admit(*arguments):
         played.before_command()
         return await real_admit(*arguments)
@@ -239,13 +238,14 @@ async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypat
     monkeypatch.setattr(_groups, "_admit", admit)
     monkeypatch.setenv("API_TOKEN", SECRET)
     (root := tmp_path / "notes").mkdir()
-    command = [installed("mcp-servers", "mcp-server-filesystem"), root]
+    newest = installed("mcp-servers", "mcp-server-filesystem")
+    command = [newest if release == "newest" else older_server("filesystem", release), root]
     await desk.wrapped("files", "--profile", "--env", "API_TOKEN", command=command)
     tally = Counter()
     async with planning(desk, "--uses", str(min(12 * ROUNDS, 1000))) as agent:
-        for seed in SEEDS[material]:
+        for seed in range(SEED, SEED + ROUNDS):
             print(f"seed {seed}")
-            played = Round(random.Random(f"newest {material} {seed}"), root / f"r{seed}", material == "awkward")
+            played = Round(random.Random(f"{release} {material} {seed}"), root / f"r{seed}", material == "awkward")
             played.furnish()
             start = snapshot(played.folder)
             ended, page = await run_plan(agent, played, tally) or ({}, {})

@@ -60,7 +60,7 @@ async def job(desk, notes, tmp_path_factory):
 
 
 async def test_a_lost_response_at_each_position_of_a_plan_and_its_rollback_repeats_nothing(desk, job):
-    job.inject("lose", [1, 2, 3, 4, 6, 7, 8, 9, 14])  # four calls, their undos, and the corrected plan's fifth call
+    job.inject("lose", [*range(1, 5), *range(6, 15)])  # four calls, their undos, and the corrected plan
     async with planning(desk) as agent:
         failed = await agent.run_plan(*job.calls[:4], job.notes.write("no/such/folder.md", ""))
         assert (failed["state"], job.state(), len(job.writes())) == ("FAILED", BEFORE, 9)

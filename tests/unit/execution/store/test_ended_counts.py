@@ -12,6 +12,7 @@ from execution.store import incarnation, migrate, opening, registry, schema
 from execution.store.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from execution.store.units import apply_unit
+from tests.sampling import sampled
 from tests.unit.execution.store.building import NOW, draft_of
 from tests.unit.execution.store.test_rule_totals import (
     RULES,
@@ -46,7 +47,7 @@ def test_counts_survive_a_migration_reopened_commands_and_rollbacks(engine, targ
         migrate.upgrade(conn, version) if version else opening.prepare_schema(conn)
         sagas = [change(conn, approve(conn, number, RULES[0], "1"), chance) for number in range(12)]
     assert migrate.migrate(target) == (version or opening.HEAD, opening.HEAD)
-    for turn in range(24):
+    for turn in range(sampled(24, full=48)):
         with suppress(InterruptedError), engine.begin() as conn:
             saga = change(conn, sagas[turn % 12], chance)
             assert_exact(conn)

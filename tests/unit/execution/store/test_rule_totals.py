@@ -15,6 +15,7 @@ from execution.store import _rule_totals, migrate, opening, rule_usage, schema
 from execution.store.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from execution.store.units import apply_unit
+from tests.sampling import sampled
 from tests.unit.execution.store.building import NOW, approval, attempt, draft_of, opened
 
 RULES = ("rul_a", "rul_b")
@@ -88,7 +89,8 @@ def test_totals_survive_late_changes_rollbacks_and_a_clock_that_jumps(engine, mo
     chance, sagas = random.Random(seed), {}
     with engine.begin() as conn:
         opening.prepare_schema(conn)
-    for number in range(250 if engine.dialect.name == "sqlite" else 100):  # a recount is slow on PostgreSQL
+    rounds = 250 if engine.dialect.name == "sqlite" else sampled(100, full=250)  # a recount is slow on PostgreSQL
+    for number in range(rounds):
         with suppress(InterruptedError), engine.begin() as conn:
             if sagas and chance.random() < 0.8:
                 saga = change(conn, chance.choice(list(sagas.values())), chance)
