@@ -11,6 +11,7 @@ from pathlib import Path
 from tests.benchmarks import (
     daily,
     database,
+    database_setup,
     governed,
     history,
     large_registry,
@@ -37,6 +38,7 @@ SECTIONS = {
     "plans": plans.report,
     "wrapped": wrapped_call.report,
     "database": database.report,
+    "tables": database_setup.report,
     "sqlite": throughput.on_sqlite,
     "postgresql": throughput.on_postgresql,
     "remote": remote.report,
