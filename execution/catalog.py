@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from execution.core import _groups
 from execution.core._order import WriteOrder
+from execution.core._readiness import Readiness
 from execution.core.command import Command, SagaState, StepContext, parse_params
 from execution.core.definition import CheckFinding, SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
@@ -220,6 +221,8 @@ class CatalogEntry:
     in_group: GroupSupport | None = None
     undo_entries: tuple[CatalogEntry, ...] = ()
     """The intents that `undo` proposes, one for each version."""
+    readiness: Callable[[Ports, StepContext], Awaitable[Readiness | CannotTell]] | None = None
+    """Reads how the write of a successful command is doing. It gets the context of that step."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

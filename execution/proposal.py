@@ -124,6 +124,8 @@ class GroupCall:
     uses: tuple[Reference, ...] = ()
     strict: bool = False
     repeats: str | None = None
+    continues: bool = False
+    """The next call is another part of the same request. This is no part of the plan's key."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -440,6 +442,8 @@ class CommandView:
     """The plan of which it is a call."""
     undoes: str | None = None
     undone_by: str | None = None
+    readiness: str | None = None
+    """How a stored write is doing: pending, ready, stuck or reverted. None if there is nothing to report."""
 
     @property
     def titled_message(self) -> str:

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
         Unavailable,
     )
     from execution.core._changes import Change, ChangeAction, ChangeList
+    from execution.core._readiness import Readiness, ReadinessState, Startup
     from execution.core.outcomes import (
         Absent,
         CannotTell,
@@ -87,6 +88,8 @@ __all__ = [
     "Present",
     "Preview",
     "Read",
+    "Readiness",
+    "ReadinessState",
     "Receipt",
     "Refused",
     "Rejected",
@@ -94,6 +97,7 @@ __all__ = [
     "RetryPolicy",
     "Saga",
     "Secret",
+    "Startup",
     "Step",
     "Unavailable",
     "Undo",
@@ -111,6 +115,7 @@ _MODULES = (
     "execution.api._compare",
     "execution.api._connector",
     "execution.core._changes",
+    "execution.core._readiness",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -242,7 +242,7 @@ async def _run_worker_and_jobs(
             duties["intent versions"] = partial(share_intent_versions, at)
         duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
         duties["saved values"] = partial(expire_periodically, at)
-        duties |= _schedule_check_jobs(at, outside.ports, worker.env)
+        duties |= _schedule_check_jobs(at, outside.ports, worker.env) | _readiness_jobs(at, worker.env)
         if checks_servers and at.catalog.servers:
             duties["server checks"] = ServerWatch(at, outside.ports).run
         supervised = partial(restart_on_failure, outage=at.store.outage)
@@ -306,6 +306,15 @@ def _schedule_check_jobs(at: Installation, ports: Ports, worker: WorkerContext) 
     from server.jobs._schedule_checks import check_schedules_daily
 
     return {"schedules": partial(check_schedules_daily, at, ports, worker)}
+
+
+def _readiness_jobs(at: Installation, worker: WorkerContext) -> dict[str, Duty]:
+    """Return the job that checks on finished writes, if a connector can report their readiness."""
+    if not any(intent.readiness for intent in at.catalog.intents.values()):
+        return {}
+    from execution.engine._readiness import Follower
+
+    return {"readiness": Follower(worker, at.tenant, idle_poll(at)).run}
 
 
 def _checkpoint_jobs(at: Installation) -> dict[str, Duty]:

@@ -11,12 +11,14 @@ from adapters._kubernetes._operations import Operation
 from adapters._kubernetes._previews import Facts
 from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch
 from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
+from adapters._kubernetes.readiness import read_readiness
 from adapters._kubernetes.settings import Settings, target
 from execution.api._connector import Connector, Read, Undo, Write
 from execution.api.model import Rejected
 
 _EVERY_WRITE: Final[dict[str, Any]] = {
-    "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions()),
+    "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions(), readiness=read_readiness),
+    "readiness": read_readiness,
     "facts": Facts,
     "similar": ("action", "kind", "namespace", "name", "fields", "replicas"),
 }
@@ -35,8 +37,8 @@ connector: Final = Connector(
     check=_check,
     instructions=(
         "To scale, change an image or edit a few fields, use patch. To restart a workload, patch an annotation of its "
-        "pod template. Put related calls in one plan. A successful call means that the cluster stored the change; get "
-        "the workload to see whether its rollout has finished. A Secret's values are never returned. "
+        "pod template. Put related calls in one plan. Success means that the cluster stored the change; the "
+        "status's `readiness` then says whether the workload runs. A Secret's values are never returned. "
         "You may set one that the user gives you, but the approver sees it, and it is stored with the command."
     ),
     tools=(

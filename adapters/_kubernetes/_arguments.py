@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 from adapters._kubernetes._content import SERVER_METADATA
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes._yaml import checked_copy, read_documents
+from adapters._kubernetes.startups import WaitReadySeconds
 from execution.api.model import Rejected
 
 KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
@@ -27,6 +28,7 @@ class ApplyArguments(Arguments):
     manifest: str | dict[str, Any] | None = Field(None, description="YAML or JSON. Separate several objects with ---.")
     namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
     run_cronjob: str = Field(default="", max_length=52, description="Instead of a manifest: a CronJob to run now.")
+    wait_ready_seconds: WaitReadySeconds = None
 
     @model_validator(mode="after")
     def _require_one_source(self) -> Self:
@@ -76,6 +78,7 @@ class PatchArguments(ObjectArguments):
     type: Literal["strategic", "merge", "json"] | None = Field(
         None, description="By default strategic, which merges containers by name, or merge for a custom resource."
     )
+    wait_ready_seconds: WaitReadySeconds = None
     subresource: Literal["status", "resize"] | None = Field(
         None, description="status to patch an object's status, or resize to change a running pod's resources."
     )
@@ -130,7 +133,7 @@ def split_manifest(args: ApplyArguments) -> list[ApplyArguments]:
     if len(objects) == 1:
         return [args]
     texts = (json.dumps(each, ensure_ascii=False) for each in objects)
-    return [ApplyArguments(manifest=text, namespace=args.namespace) for text in texts]
+    return [args.model_copy(update={"manifest": text}) for text in texts]
 
 
 def _items(documents: list[Any]) -> Iterator[Any]:

@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from adapters._kubernetes._consequences import is_final_removal, is_too_large_to_save
@@ -21,6 +21,7 @@ from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import OutcomeUnknown
 from adapters._kubernetes.dropped_fields import report_dropped
+from adapters._kubernetes.startups import startup_of
 from execution.api._connector import Preview
 from execution.api.model import Rejected, Result, Unavailable
 
@@ -55,7 +56,7 @@ class Operation:
             raise Rejected(self.changed, message)
         preview = await preview_of(call, draft, dependents)
         record(call, draft)
-        return preview
+        return replace(preview, startup=startup_of(call, draft))
 
     async def save(self, call: KubeCall) -> Object:
         draft = await self._approved_draft(call)

@@ -15,7 +15,7 @@ from adapters._kubernetes._drafts import KubeCall
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import NAMESPACE, Kind
 from adapters._kubernetes._proposals import not_found
-from adapters._kubernetes._rollouts import rollout_state
+from adapters._kubernetes._rollouts import explained_rollout
 from adapters._kubernetes._secrets import without_values
 from adapters._kubernetes._yaml import CUT_MARK
 from adapters._kubernetes.events import newest_events
@@ -60,8 +60,8 @@ async def get(call: KubeCall) -> Object:
     result = await _masked(call, result)
     if _size(result) > RESULT_BYTES_MAX:
         result = _shortened(result) | {"note": "The object is large, so long texts are cut. Do not write them back."}
-    if rollout := rollout_state(kind, stored):
-        result["rollout"] = rollout
+    if rollout := await explained_rollout(call.client, address, stored):
+        result["rollout"] = await _masked(call, rollout)
     return result
 
 

@@ -11,9 +11,12 @@ from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from adapters.transport.http import HttpSystem
 from execution.api.model import Secret
+from execution.core._readiness import WAIT_MAX_S
 from execution.core.quiescence import Bounds
 
 ALL_NAMESPACES: Final = "*"
+NEW_WAIT_READY_S: Final = 300
+"""The `wait_ready_s` that setup writes."""
 _NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
@@ -32,6 +35,7 @@ class Settings(BaseModel):
         insecure_skip_tls_verify: Accept any certificate.
         proxy: The URL of an HTTP proxy. It is a secret because it may contain a password.
         mask_credentials: Hide values that are named or shaped like passwords from agents.
+        wait_ready_s: How long a plan waits for a workload to become ready, unless a call says. With 0, it does not.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -47,6 +51,7 @@ class Settings(BaseModel):
     insecure_skip_tls_verify: bool = False
     proxy: Secret | None = None
     mask_credentials: bool = False
+    wait_ready_s: int = Field(0, ge=0, le=WAIT_MAX_S)
 
     @field_validator("server")
     @classmethod

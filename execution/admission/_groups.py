@@ -27,6 +27,7 @@ from execution.core._groups import (
     outcome_of,
 )
 from execution.core._objects import object_hash
+from execution.core._readiness import CONTINUES
 from execution.core._references import VALUE_BYTES_MAX, Reference, is_usable, value_at
 from execution.core._tools import SETS_STATE, wrapped_tool_name
 from execution.core.command import Command, parse_params
@@ -202,6 +203,7 @@ def frozen_group(proposal: Proposal, planned: Sequence[PlannedProposal], salts: 
                 "site": each.proposal.site,
                 "object_id": each.proposal.object_id,
                 "sha256": document_digest(documents[-1]),
+                **({CONTINUES: "yes"} if call.continues else {}),
             }
         )
     params = {

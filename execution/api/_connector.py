@@ -10,6 +10,7 @@ from pydantic import BaseModel
 
 from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
 from execution.core._changes import ChangeList
+from execution.core._readiness import Startup
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
@@ -75,6 +76,7 @@ class Preview:
         is_provisional: In a plan, an earlier call may change what this one does in a way that is not known yet. If the
             state differs at the call's turn, a person is asked again. A state that is a mapping may omit the keys that
             are not known yet, and the approval then covers any value of those.
+        startup: Set it if the write starts something that takes time to become ready. It needs `readiness`.
     """
 
     changes: ChangeList
@@ -83,6 +85,7 @@ class Preview:
     facts: Mapping[str, Fact] = field(default_factory=dict)
     warning: str = ""
     is_provisional: bool = False
+    startup: Startup | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,6 +96,7 @@ class ConditionalWrite:
     apply: _Function
     lookup: _Function
     save: _Function | None = None
+    readiness: _Function | None = None
     timeout_s: float = 60.0
     max_run_s: float | None = None
 
@@ -114,6 +118,8 @@ class Undo(ConditionalWrite):
             again. Raises `Conflict` if only a person can tell.
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
             is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
+        readiness: Returns a `Readiness`, and must not write. Workers run it from time to time for a day after the
+            write, and a plan runs it while it waits. The write's `Result` is `call.results[call.step]`.
         timeout_s: How long to wait for `apply`.
         max_run_s: A limit, enforced by the system, on how long after `timeout_s` the write can still take effect.
             Without it, an operator decides about a lost write that the system refuses when it is sent again.

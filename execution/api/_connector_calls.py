@@ -32,12 +32,14 @@ from execution.core._check_fields import (
     APPROVED_FIELD,
     FACTS_FIELD,
     OUTLOOK_FIELD,
+    STARTUP_FIELD,
     STATE_FIELD,
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
 from execution.core._projection import Projection, active_projection
 from execution.core._read_back import DIFFERS, READ_BACK, UNCHANGED
+from execution.core._readiness import WAIT_MAX_S
 from execution.core._readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._same_finding import is_final, same_finding
@@ -215,6 +217,8 @@ class ConnectorBinding(BoundIntent):
             fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
         if preview.is_provisional:
             fields[UNSEEN_FIELD] = True
+        if preview.startup is not None and self.operation.readiness is not None:
+            fields[STARTUP_FIELD] = mask_secrets(preview.startup.to_json(), secrets)
         changes = preview.changes
         if not changes.changes and changes.is_complete and not preview.is_provisional:
             fields[OUTLOOK_FIELD] = _NO_EFFECT
@@ -322,6 +326,8 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
         return "Its state is not JSON."
     if size > STATE_BYTES_MAX or contains_secret(preview.state, secrets):
         return f"Its state has a secret, or more than {STATE_BYTES_MAX} bytes. Use a digest instead."
+    if preview.startup is not None and preview.startup.wait_s not in range(WAIT_MAX_S + 1):
+        return f"Its startup must wait a whole number of seconds from 0 to {WAIT_MAX_S}."
     for name, fact in preview.facts.items():
         is_list = isinstance(fact, list | tuple) and all(isinstance(each, str) for each in fact)
         if not (is_list or isinstance(fact, str) or type(fact) is int):

@@ -20,6 +20,7 @@ from execution.api._connector_calls import (
     conditional_step,
     saved_value,
 )
+from execution.api._connector_readiness import with_readiness
 from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo_entry, undo_proposal, undo_refusal
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
@@ -57,7 +58,8 @@ def with_connector_undo(entry: CatalogEntry, original: ConnectorBinding) -> Cata
     binding = _UndoBinding(intent=intent, original=original, **shared)
     name = f"{entry.name}.undo"
     support = _UndoSupport(name, entry.definition.version, original)
-    return replace(entry, undo=support, undo_entries=(undo_entry(entry, name, binding, is_erasable=True),))
+    own = with_readiness(undo_entry(entry, name, binding, is_erasable=True), binding)
+    return replace(entry, undo=support, undo_entries=(own,))
 
 
 @dataclass(frozen=True, kw_only=True)

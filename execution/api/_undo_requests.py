@@ -12,6 +12,7 @@ from execution.api._undo_obstacles import StandingCall, find_obstacle
 from execution.catalog import Catalog
 from execution.core._groups import GROUP_KIND, Outcome, Progress, is_group, link_of, outcome_of, progress_of
 from execution.core._undo import ALREADY_UNDONE, NOT_UNDOABLE, NOT_YET, NOTHING_TO_UNDO, UNDER_WAY, undoes
+from execution.core._undo_order import undo_order
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import ARTICLE, workflow_id
 from execution.engine._group_snapshots import pivot_of
@@ -74,14 +75,15 @@ def _undo_of_plan(conn: Connection, catalog: Catalog, plan: SagaState) -> UndoRe
     if not plan.root.is_terminal:
         raise _refusal(NOT_YET, "The plan is unfinished. Cancel it, or wait for it.")
     progress = progress_of(plan)
-    pivot = pivot_of(_signed_steps(plan, progress)) or math.inf
+    steps = _signed_steps(plan, progress)
+    pivot = pivot_of(steps) or math.inf
     calls: list[tuple[Command, Proposal]] = []
     standing: list[StandingCall] = []
     left: list[str] = []
     undone: list[str] = []
     fixed = 0
-    for position, call_id in reversed(list(enumerate(progress.calls, start=1))):
-        call = registry.load_saga(conn, call_id)
+    for position in (each for each in undo_order(steps) if each <= len(progress.calls)):
+        call = registry.load_saga(conn, progress.calls[position - 1])
         _require_no_running_undo(conn, call.root)
         if undo_id := undone_by(conn, call.root):
             undone.append(undo_id)

@@ -51,6 +51,7 @@ class AttachmentKind(StrEnum):
     BEFORE = "before"
     AFTER = "after"
     PROPOSED = "proposed"
+    READINESS = "readiness"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

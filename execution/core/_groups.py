@@ -8,7 +8,7 @@ Positions start at 1.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -72,6 +72,7 @@ class Progress:
     refused_at, refusal: the call that could not start, and why. undo_refused_at, undo_refusal: the same for an undo.
     approval_id, signatures: the approval that started the group. A later rejection removes the signatures from its
     row, but they still cover the rollback.
+    unready_at: the call that the group stopped waiting for. last_undo: the newest undo, if it is not the lowest.
     """
 
     calls: tuple[str, ...] = ()
@@ -83,16 +84,31 @@ class Progress:
     undo_refusal: str = ""
     approval_id: str = ""
     signatures: tuple[tuple[str, str], ...] = ()
+    unready_at: int = 0
+    last_undo: int = 0
 
     def stored(self) -> str:
         """Return the text of the receipt."""
         data: dict[str, Any] = {**asdict(self), "undos": {str(position): each for position, each in self.undos.items()}}
+        for name in ("unready_at", "last_undo"):  # workers of earlier releases can read a receipt without them
+            if not data[name]:
+                del data[name]
         return canonical(receipt_json(Receipt(resource_id="calls", data=data)))
+
+    def with_undo(self, position: int, command_id: str) -> Progress:
+        """Return the progress after that undo was admitted."""
+        undos = {**self.undos, position: command_id}
+        return replace(self, undos=undos, last_undo=0 if position == min(undos) else position)
+
+    @property
+    def newest_undo(self) -> int:
+        """The position of the undo that was admitted last. There must be one."""
+        return self.last_undo or min(self.undos)
 
     @property
     def current(self) -> str:
         """The command that was admitted last, or an empty string. All earlier ones have succeeded."""
-        return self.undos[min(self.undos)] if self.undos else "".join(self.calls[-1:])
+        return self.undos[self.newest_undo] if self.undos else "".join(self.calls[-1:])
 
 
 def is_group(root: Command) -> bool:
@@ -181,6 +197,7 @@ class GroupState:
     reversibility: of every call, as it was signed. calls: the outcomes of those admitted. undos: by position.
     stopping: the group was cancelled, rejected or revoked, or a call could not start.
     in_review: an operator must first rule on a restore. lost_calls: calls may have run that the journal lacks.
+    unready: it stopped waiting for a call to become ready. undo_order: all positions, or none for the reverse order.
     """
 
     reversibility: tuple[Reversibility, ...]
@@ -189,6 +206,8 @@ class GroupState:
     stopping: bool = False
     in_review: bool = False
     lost_calls: bool = False
+    unready: bool = False
+    undo_order: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +255,7 @@ def next_move(state: GroupState) -> Move:
     if Outcome.OPEN in state.undos.values():
         return Pause()
     done = [position for position, each in enumerate(state.calls, start=1) if each is Outcome.DONE]
-    if len(done) == len(state.reversibility):
+    if len(done) == len(state.reversibility) and not state.unready:
         return End.COMPLETED
     if state.in_review and not state.stopping:
         return Pause()
@@ -246,7 +265,7 @@ def next_move(state: GroupState) -> Move:
         return AdmitCall(len(done) + 1)
     if Outcome.UNCERTAIN in state.calls or any(state.reversibility[each - 1] is Reversibility.FINAL for each in done):
         return End.PARTLY_DONE
-    for position in reversed(done):
+    for position in [each for each in state.undo_order if each in done] or reversed(done):
         if state.reversibility[position - 1] is Reversibility.STAYS:
             continue
         if position not in state.undos:

@@ -26,15 +26,18 @@ from execution.core._groups import (
     End,
     GroupLink,
     GroupState,
+    Move,
     Outcome,
     Pause,
     Progress,
     Reversibility,
     StopCall,
 )
+from execution.core._readiness import NOT_READY
 from execution.core._readings import Readings
 from execution.core._references import is_usable, like_sample, value_at, with_value
-from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO
+from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
+from execution.core._undo_order import UNDO_FIRST, undo_order, undos_needed_first
 from execution.core.apply import record_message, record_receipt, void_approvals
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.definition import CheckGate
@@ -46,6 +49,8 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_preview import DAMAGED, CallRefusal, find_change, preview_calls, salt_of
 from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
+from execution.engine._group_waits import Holdup, find_holdup
+from execution.engine._readiness import attach_observation
 from execution.engine.gates import _retry_unread_gate
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import approval_problem, is_withdrawn
@@ -86,8 +91,10 @@ async def _preview(drive: LeasedSaga, gate_id: str) -> Next:
     if not isinstance(found, list):
         return await _record_failed_preview(drive, gate_id, found)
     documents = [each.document(salt_of(drive), position) for position, each in enumerate(found, start=1)]
+    first_undos = undos_needed_first([[receipt.data for receipt in each.receipts.values()] for each in found])
     listed: Any = [
-        {"preview": document_digest(text), "undo": each.undo} for text, each in zip(documents, found, strict=True)
+        {"preview": document_digest(text), "undo": each.undo, **({UNDO_FIRST: first} if first else {})}
+        for text, each, first in zip(documents, found, first_undos, strict=True)
     ]
 
     def journal_result(draft: UnitOfWork) -> None:
@@ -139,7 +146,12 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
     approval = next(each for each in saga.approvals if each.approval_id == progress.approval_id)
     current = await drive.env.store.hot(partial(registry.load_saga, root_id=current_id)) if current_id else None
     now = _Situation(progress=progress, signed=parse_params(approval.subject), current=current)
-    match move := _groups.next_move(_state_of(saga, now)):
+    move = _groups.next_move(_state_of(saga, now))
+    if current is not None and _builds_on_current(move, now):
+        holdup = await drive.with_heartbeat(find_holdup(drive.env, saga.root, progress, current))
+        if holdup is not None:
+            return await drive.commit(partial(_wait_or_give_up, progress, holdup))
+    match move:
         case AdmitCall(position=position) | AdmitUndo(position=position):
             link = GroupLink(group_id=saga.root.command_id, position=position, rollback=isinstance(move, AdmitUndo))
             return await _admit(drive, now, link)
@@ -157,12 +169,36 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
             assert_never(move)
 
 
+def _builds_on_current(move: Move, now: _Situation) -> bool:
+    """Whether the move must wait until the newest command is ready. Nothing depends on the last undo."""
+    if move is End.COMPLETED:
+        return now.current is not None and not undoes(now.current.root)
+    return isinstance(move, AdmitCall) or (isinstance(move, AdmitUndo) and bool(now.progress.undos))
+
+
+def _wait_or_give_up(progress: Progress, holdup: Holdup, draft: UnitOfWork) -> None:
+    """A group that was stopped during its last wait is rolled back too."""
+    root, gate_id = draft.root, _groups.calls_gate(draft.saga).command_id
+    is_stopped = root.ending is not None and not progress.undos
+    is_final = holdup.is_final and not _groups.is_awaiting_restore_review(draft.saga)
+    if not (is_final or is_stopped):
+        _save(draft, progress)
+        _pause(holdup.poll_s, draft)
+        return
+    _save(draft, replace(progress, unready_at=holdup.position))
+    if root.ending is None:
+        finding = {"code": NOT_READY, "where": f"call {holdup.position}", "detail": ""}
+        draft.note(gate_id, FactType.FINDINGS, {"findings": [finding]})
+        attach_observation(draft, gate_id, holdup.seen)
+        draft.set(root.command_id, ending="failed", error_code=NOT_READY)
+
+
 def _state_of(saga: SagaState, now: _Situation) -> GroupState:
     """Only the newest command is read, because none is admitted until the one before it has succeeded."""
     progress, newest = now.progress, Outcome.DONE if now.current is None else _groups.outcome_of(now.current)
     calls, undos = [Outcome.DONE] * len(progress.calls), dict.fromkeys(progress.undos, Outcome.DONE)
     if progress.undos:
-        undos[min(undos)] = newest
+        undos[progress.newest_undo] = newest
     elif calls:
         calls[-1] = newest
     if progress.undo_refused_at:
@@ -173,9 +209,11 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
         reversibility=tuple(Reversibility(step["undo"]) for step in now.signed["steps"]),
         calls=tuple(calls),
         undos=undos,
-        stopping=saga.root.ending is not None or bool(progress.refused_at or undos),
+        stopping=saga.root.ending is not None or bool(progress.refused_at or progress.unready_at or undos),
         in_review=_groups.is_awaiting_restore_review(saga),
         lost_calls=_groups.may_have_lost_calls(saga),
+        unready=bool(progress.unready_at),
+        undo_order=undo_order(now.signed["steps"]),
     )
 
 
@@ -258,7 +296,7 @@ def _list_command(
     gate_id, body = _groups.calls_gate(draft.saga).command_id, {"call": link.position, "command_id": command_id}
     if link.rollback:
         progress = _with_failure(draft, now)
-        _save(draft, replace(progress, undos={**progress.undos, link.position: command_id}))
+        _save(draft, progress.with_undo(link.position, command_id))
         draft.note(gate_id, FactType.COMPENSATION_PLANNED, body)
     elif draft.root.ending is not None:
         raise _Overtaken
@@ -276,7 +314,7 @@ def _record_refusal(now: _Situation, link: GroupLink, code: str, draft: UnitOfWo
     if not link.rollback:
         progress = replace(progress, refused_at=link.position, refusal=code)
     elif code == NOTHING_TO_UNDO:
-        progress = replace(progress, undos={**progress.undos, link.position: ""})
+        progress = progress.with_undo(link.position, "")
     else:
         progress = replace(progress, undo_refused_at=link.position, undo_refusal=code)
     _save(draft, progress)

@@ -103,8 +103,8 @@ def calls_by_others(conn: Connection, root: Command) -> dict[str, int]:
     return counts
 
 
-def _is_recent(tenant: str) -> ColumnElement[bool]:
+def _is_recent(tenant: str, count: int = RECENT_COMMANDS) -> ColumnElement[bool]:
     """Limit a query to the newest commands, so that its cost does not grow with the journal."""
     newest = schema.COMMANDS.alias("newest").c
     roots = select(newest.command_id).where(newest.tenant == tenant, newest.parent_id.is_(None))
-    return C.command_id.in_(roots.order_by(newest.created_at_ms.desc()).limit(RECENT_COMMANDS))
+    return C.command_id.in_(roots.order_by(newest.created_at_ms.desc()).limit(count))

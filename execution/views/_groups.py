@@ -25,6 +25,7 @@ from execution.core._groups import (
     outcome_of,
     progress_of,
 )
+from execution.core._readiness import startup_in
 from execution.core._same_finding import has_only_own_fields
 from execution.core._tools import wrapped_tool_name
 from execution.core._undo import UNDOES
@@ -37,6 +38,7 @@ from execution.store._groups import load_documents
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
 from execution.views._change_lists import is_undo, signed_changes
+from execution.views._readiness import wait_notes
 from execution.views.titles import TITLE_FIELD, shorten_title, undeclared_warning
 
 
@@ -80,7 +82,8 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
             call = _with_later_undo(conn, call) if saga.root.is_terminal else call
             document, preview = documents.get(entry["sha256"]), documents.get(step.get("preview", ""))
             call = _with_call(call, StoredCall.of(document)) if document else call
-            call = _with_preview(call, Preview.of(preview)) if preview else call
+            if preview:
+                call = _with_wait(_with_preview(call, Preview.of(preview)), saga, step, Preview.of(preview))
             complete = complete and bool(document and preview)
         calls.append(call)
     title = shorten_title(str(unsealed_plan(saga)["title"])) or f"Plan of {len(calls)} calls"
@@ -164,6 +167,14 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         undo_note=preview.undo_note,
         changes=signed_changes((each.data for each in receipts.values()), preview.diff),
     )
+
+
+def _with_wait(call: CallView, plan: SagaState, step: Mapping[str, Any], preview: Preview) -> CallView:
+    startup = startup_in(each.data for each in preview.receipts.values())
+    if startup is None or call.changes is None:
+        return call
+    notes = wait_notes(plan, call.position, step, startup, is_undo=bool(call.undoes))
+    return replace(call, changes=replace(call.changes, notes=(*call.changes.notes, *notes)))
 
 
 def _standing(conn: Connection, saga: SagaState, progress: Progress, position: int) -> dict[str, Any]:

@@ -54,6 +54,7 @@ from execution.views._change_requests import with_change_request
 from execution.views._connector_status import with_connector_status
 from execution.views._group_status import with_group_status
 from execution.views._read_back import with_notices, with_possible_losses, with_read_back
+from execution.views._readiness import with_plan_readiness, with_readiness
 from execution.views._responses import step_results, system_messages
 from execution.views._same_object import with_later_write
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
@@ -176,9 +177,11 @@ class StatusReader:
         if is_group(root):
             status_of = partial(self._load_status_view, conn)
             view = with_group_status(conn, view, saga, self._catalog, status_of, contents=whole)
-            return with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
+            view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
+            return with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_notices(with_connector_status(with_later_write(conn, view, saga), saga, self._catalog), saga)
+        view = with_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):

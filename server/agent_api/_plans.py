@@ -159,7 +159,8 @@ async def authorize_plan(gateway: Gateway, plan: PlanCall, caller: Caller) -> Au
     for position, call in enumerate(plan.calls, start=1):
         with _refusing_call(position):
             admitted = await gateway.authorize_identified(call.proposal, capability)
-        calls.append(GroupCall(tool=call.tool, proposal=admitted.proposal, proposer=admitted.proposer, uses=call.uses))
+        own = GroupCall(tool=call.tool, proposal=admitted.proposal, proposer=admitted.proposer, uses=call.uses)
+        calls.append(replace(own, continues=call.continues))
         size += admitted.content_bytes
     try:
         proposal, proposer = group_proposal(plan.title, calls, plan.repeat_of)

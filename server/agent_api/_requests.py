@@ -24,6 +24,8 @@ class ListedCall:
     tool: str
     proposal: Proposal
     uses: tuple[Reference, ...] = ()
+    continues: bool = False
+    """The next call is another part of the same request."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

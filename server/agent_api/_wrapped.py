@@ -171,7 +171,10 @@ def _proposal_request(
         return ProposalCall(replace(proposals[0], repeat_of=options.repeat_of), options.wait_seconds, options.preview)
     return PlanCall(
         title=title,
-        calls=tuple(ListedCall(tool=text.name, proposal=each) for each in proposals),
+        calls=tuple(
+            ListedCall(tool=text.name, proposal=each, continues=number < len(proposals))
+            for number, each in enumerate(proposals, start=1)
+        ),
         repeat_of=options.repeat_of,
         wait_s=options.wait_seconds,
         preview=options.preview,

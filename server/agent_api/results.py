@@ -173,6 +173,7 @@ class CommandStatus(ResultWithMedia):
     proposed_by: str | None = None
     repeat_of: str | None = Field(default=None, description="the command that this one repeats")
     undone_by: str | None = None
+    readiness: str | None = Field(default=None, description="of a stored change: pending, ready, stuck or reverted")
     approval: Approval
     waiting_for: WaitingFor | None = None
     answers: Answers
@@ -446,6 +447,7 @@ def full_status(view: CommandView) -> CommandStatus:
         proposed_by=view.proposed_by,
         repeat_of=view.repeat_of,
         undone_by=view.undone_by,
+        readiness=view.readiness,
         approval=_approval_result(view),
         waiting_for=_waiting_result(view),
         answers=_recovery_result(view),

@@ -16,7 +16,7 @@ from pydantic import ValidationError
 from adapters._kubernetes.client import KubeClient
 from adapters._kubernetes.client_access import SAMPLE_KINDS, Access, NamespaceAccess, review_access
 from adapters._kubernetes.kubeconfig import Kubeconfig, KubeconfigError, KubeContext, server_of
-from adapters._kubernetes.settings import ALL_NAMESPACES, Settings, target
+from adapters._kubernetes.settings import ALL_NAMESPACES, NEW_WAIT_READY_S, Settings, target
 from adapters.transport.network import DIRECT, Proxy
 from execution.api.model import Rejected, Secret, Unavailable
 from server.authoring.workspace import usage_error
@@ -55,6 +55,7 @@ def wrap_kubernetes(
     keys: dict[str, Any] = {
         "namespaces": _namespaces(namespaces, saved, context),
         "cluster_wide": saved.get("cluster_wide", False) if cluster_wide is None else cluster_wide,
+        "wait_ready_s": saved.get("wait_ready_s", NEW_WAIT_READY_S),
     }
     if not saved:
         keys["mask_credentials"] = True
@@ -126,6 +127,8 @@ def _summary(name: str, settings: Settings, context: KubeContext | None, saved: 
     also = "all other namespaces" if ALL_NAMESPACES in others else ", ".join(others)
     scope = f"the namespace {default}" + (f" (the default) and {also}" if others else "")
     yield f"Agents can use {scope}, {'and also' if settings.cluster_wide else 'but no'} cluster-wide objects."
+    if settings.wait_ready_s:
+        yield f"A plan waits up to {settings.wait_ready_s} seconds for a workload to become ready, or rolls back."
     if context:
         yield f"The context in {context.file} is copied, so switching contexts later changes nothing."
     else:

@@ -11,6 +11,7 @@ from typing import Final
 from starlette.responses import Response
 
 from capabilities._passkeys import BATCH_MAX
+from execution.core._readiness import ReadinessState
 from execution.proposal import CommandView
 from execution.store import authority
 from execution.store._attention import WaitingRequest, versions_of
@@ -19,6 +20,7 @@ from server.admin._access import agents_access
 from server.admin._server_problems import server_problems
 from server.console._loosening import load_loosening
 from server.console._queue import queue_items
+from server.console._undo import undo_offer
 from server.console.pending import cleared_cookie_name, load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs.outages import current_outages
@@ -53,6 +55,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         items=await queue_items(visit, [row.command_id for row in listed]),
         unlisted=unlisted,
         views=views,
+        undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
         decided=[each for each in visit.session.decided if each not in elsewhere],
         ending=ending,
         frozen=frozen,
@@ -69,6 +72,12 @@ async def load_views(visit: OperatorRequest, command_ids: Sequence[str]) -> list
     """Load each command once, omitting any that was archived meanwhile."""
     views = [await visit.at.status.view(command_id) for command_id in dict.fromkeys(command_ids)]
     return [view for view in views if view is not None]
+
+
+async def _undoable(visit: OperatorRequest, views: Sequence[CommandView]) -> set[str]:
+    """Return the IDs of the commands that the operator can undo."""
+    sagas = filter(None, [await visit.at.status.saga(view.command_id) for view in views])
+    return {saga.root.command_id for saga in sagas if await undo_offer(visit, saga.root) is None}
 
 
 async def active_restrictions(visit: OperatorRequest) -> list[authority.Restriction]:

@@ -12,6 +12,7 @@ from execution.core.states import Blocker, ReviewKind
 from execution.policy.approvers import is_proposer
 from execution.store import _attention, pending, registry
 from execution.store._attention import WaitingRequest
+from execution.store._readiness import stuck_jobs
 from execution.store.connection import Connection
 from execution.store.pending import ReviewItem
 from execution.store.registry import RootFilter
@@ -100,7 +101,8 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     stopped = [root for root in reversed(blocked) if root.blocked_by & _STOPPED and not root.human_review_required]
     overdue = registry.due_roots(conn, now_ms - OVERDUE_MS, LISTED_MAX, at.catalog.known_definitions)
     failed_ids = _attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
-    failed = (registry.find(conn, command_id) for command_id in failed_ids)
+    failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit))
+    failed = (registry.find(conn, command_id) for command_id in dict.fromkeys(failed_ids))
     return Attention(
         proposals=proposals,
         reviews=reviews,

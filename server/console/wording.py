@@ -132,6 +132,11 @@ _ENDINGS: Final = {
     "superseded": "replaced",
     "revoked": "revoked",
 }
+_READINESS_BADGES: Final[Mapping[str | None, tuple[str, str]]] = {
+    "pending": ("calm", "not ready yet"),
+    "stuck": ("bad", "stuck"),
+    "reverted": ("ask", "reverted"),
+}
 _NAMES: Final[Mapping[str, str]] = MappingProxyType(
     {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"}
 )
@@ -149,6 +154,8 @@ def result_badge(view: CommandView) -> Markup:
         label = "changes requested"
     if view.undone_by:
         label = "undone"
+    if view.readiness in _READINESS_BADGES:
+        return Markup('<span class="state {}">{}</span>').format(*_READINESS_BADGES[view.readiness])
     if view.state == "AWAITING_APPROVAL" and view.approval.state == "APPROVED":
         return Markup('<span class="state calm">approved</span>')
     return Markup('<span class="state quiet">{}</span>').format(label) if label else state_badge(view.state)

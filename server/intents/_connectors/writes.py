@@ -19,6 +19,7 @@ from execution.api._connector_calls import (
     changes_nothing,
     conditional_step,
 )
+from execution.api._connector_readiness import with_readiness
 from execution.api._connector_undo import with_connector_undo
 from execution.api.calls import Hooks
 from execution.api.compiler import compile_intent
@@ -107,7 +108,7 @@ class WriteTool:
             ports=None,
             repeats=RepeatSupport(shows_write=shows_write, has_key=False, depends_on_state=False, after_refusal=True),
         )
-        return with_connector_undo(entry, self._binding)
+        return with_connector_undo(with_readiness(entry, self._binding), self._binding)
 
     def _normalized(self, args: Any) -> Any:
         with self._refusing():
