@@ -28,7 +28,7 @@ from adapters._kubernetes.actions import later_actions, started_action
 from adapters._kubernetes.dangers import content_dangers, removals
 from adapters._kubernetes.dropped_fields import describe_dropped
 from adapters._kubernetes.list_items import ItemDiff
-from adapters._kubernetes.managed_objects import Managed, managed_objects
+from adapters._kubernetes.managed_objects import Managed, managed_objects, nested_deletions
 from adapters._kubernetes.traffic import traffic_after
 from adapters._kubernetes.undo_rights import why_undo_is_refused
 from execution.api._connector import Fact, Preview
@@ -85,8 +85,10 @@ async def _change_list(call: KubeCall, draft: Draft, dependents: Dependents) -> 
     notes = [f"{each[0].upper()}{each[1:]}." for each in others]
     notes += [*await _notes(call, draft, dependents, is_undoable=not irreversible), *traffic.notes, *managed.notes]
     own = replace(_own_change(draft, diff), irreversible=irreversible, caution=caution)
-    changes = (own, *managed.changes, *_dependent_changes(call, dependents))
-    return ChangeList(changes, is_complete=managed.is_complete and not dependents.unlisted, notes=tuple(notes))
+    deleted = (*managed.changes, *_dependent_changes(call, dependents))
+    nested = nested_deletions(deleted)
+    is_complete = managed.is_complete and not (dependents.unlisted or nested)
+    return ChangeList((own, *deleted), is_complete=is_complete, notes=(*notes, *nested))
 
 
 async def _why_final(call: KubeCall, draft: Draft, dependents: Dependents, managed: Managed) -> str:

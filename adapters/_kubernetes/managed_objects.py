@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,6 +13,8 @@ from adapters._kubernetes.actions import ARGO_APPLICATION
 from execution.core._changes import Change, ChangeAction
 
 _ARGO_FINALIZER: Final = "resources-finalizer.argocd.argoproj.io"
+_HELM_RELEASE: Final = "HelmRelease.helm.toolkit.fluxcd.io"
+_KUSTOMIZATION: Final = "Kustomization.kustomize.toolkit.fluxcd.io"
 _HOLDS_DATA: Final = ("PersistentVolumeClaim", "PersistentVolume", NAMESPACE, DEFINITION)
 
 
@@ -49,9 +52,15 @@ def managed_objects(draft: Draft) -> Managed:
         return _of_application(stored)
     if dig(stored, "spec", "suspend"):
         return Managed()
-    if label == "HelmRelease.helm.toolkit.fluxcd.io":
+    if label == _HELM_RELEASE:
         return Managed("Flux")
-    return _of_kustomization(stored) if label == "Kustomization.kustomize.toolkit.fluxcd.io" else Managed()
+    return _of_kustomization(stored) if label == _KUSTOMIZATION else Managed()
+
+
+def nested_deletions(others: Iterable[Change]) -> list[str]:
+    """Return notes on the deleted dependents that manage objects themselves, as in an ApplicationSet."""
+    kinds = sorted({each.kind for each in others} & {ARGO_APPLICATION, _HELM_RELEASE, _KUSTOMIZATION})
+    return [f"Each deleted {kind} may take what it deployed with it. That is not listed." for kind in kinds]
 
 
 def _of_application(application: Object) -> Managed:

@@ -3,13 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
 from adapters._kubernetes._drafts import Draft, KubeCall, earlier_drafts
 from adapters._kubernetes._fields import Object, dig
 
 PODS_MAX: Final = 500
-_WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "Rollout.argoproj.io")
+_PORT_KEYS: Final = ("name", "containerPort")
+_WORKLOADS: Final = (
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "ReplicaSet",
+    "ReplicationController",
+    "Rollout.argoproj.io",
+)
 
 
 @dataclass
@@ -31,8 +39,10 @@ async def traffic_after(call: KubeCall, draft: Draft) -> Traffic:
 
 async def _of_service(call: KubeCall, draft: Draft) -> Traffic:
     selector = _selector(draft.new)
-    if draft.new is None or selector == _selector(draft.old) or dig(draft.new, "spec", "type") == "ExternalName":
+    if draft.new is None or dig(draft.new, "spec", "type") == "ExternalName":
         return Traffic()
+    if selector == _selector(draft.old):
+        return await _of_target_ports(call, draft, selector)
     if not selector:
         return Traffic(dangers=["removes the Service's selector, so it no longer follows any pod"])
     drafts = _plan_drafts(call, draft)
@@ -48,6 +58,21 @@ async def _of_service(call: KubeCall, draft: Draft) -> Traffic:
         return Traffic(notes=[] if starting else [f"No ready pod matches its selector {_text(selector)} yet."])
     until = f" until {starting} is ready" if starting else ""
     return Traffic(dangers=[f"the Service will select no ready pod ({_text(selector)}){until}"])
+
+
+async def _of_target_ports(call: KubeCall, draft: Draft, selector: Object) -> Traffic:
+    added = [each for each in _target_ports(draft.new) if each not in _target_ports(draft.old)]
+    if not (selector and added):
+        return Traffic()
+    specs = [pod["spec"] for pod in dig(await _list_pods(call, draft, selector), "items") or ()]
+    for each in _plan_drafts(call, draft):
+        if _selects(selector, _pod_labels(each, each.new)):
+            specs.append(dig(each.new, "spec", "template", "spec") or dig(each.new, "spec"))
+    containers = [each for spec in specs for key in ("containers", "initContainers") for each in spec.get(key) or ()]
+    declared = {port.get(key) for each in containers for port in each.get("ports") or () for key in _PORT_KEYS}
+    # A container need not declare the numbers of its ports, so a number counts only if it declares others.
+    missing = [each for each in added if each not in declared and (declared or (specs and isinstance(each, str)))]
+    return Traffic(dangers=[f"sends traffic to port {each}, which none of its pods declares" for each in missing])
 
 
 async def _of_workload(call: KubeCall, draft: Draft) -> Traffic:
@@ -76,8 +101,7 @@ async def _of_workload(call: KubeCall, draft: Draft) -> Traffic:
 
 async def _has_ready_pod(call: KubeCall, draft: Draft, selector: Object, drafts: list[Draft]) -> bool | None:
     """Return None if the pods cannot be listed."""
-    query = {"labelSelector": _text(selector), "limit": str(PODS_MAX)}
-    listed = await call.client.read_if_possible(f"/api/v1/namespaces/{draft.address.namespace}/pods", query)
+    listed = await _list_pods(call, draft, selector)
     if listed is None:
         return None
     stopping = [each for each in drafts if _stops(each, selector)]
@@ -87,6 +111,15 @@ async def _has_ready_pod(call: KubeCall, draft: Draft, selector: Object, drafts:
         if conditions.get("Ready") == "True" and not is_leaving:
             return True
     return None if dig(listed, "metadata", "continue") else False
+
+
+async def _list_pods(call: KubeCall, draft: Draft, selector: Object) -> Any:
+    query = {"labelSelector": _text(selector), "limit": str(PODS_MAX)}
+    return await call.client.read_if_possible(f"/api/v1/namespaces/{draft.address.namespace}/pods", query)
+
+
+def _target_ports(service: Object | None) -> list[int | str]:
+    return [each.get("targetPort") or each["port"] for each in dig(service, "spec", "ports") or ()]
 
 
 def _plan_drafts(call: KubeCall, draft: Draft) -> list[Draft]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Final
 
-from adapters._kubernetes._content import recreatable, without_addresses
+from adapters._kubernetes._content import recreatable, visible, without_addresses
 from adapters._kubernetes._drafts import Draft, KubeCall, earlier_draft
-from adapters._kubernetes._fields import Object, dig
+from adapters._kubernetes._fields import Object, differences, dig
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes.client import Response
@@ -34,8 +35,8 @@ async def why_undo_is_refused(call: KubeCall, draft: Draft) -> str:
     if earlier_draft(call, draft.address) is not None:  # the content to restore is not stored yet
         return ""
     response = await _try_current_content(call, draft)
-    if response.status < 400:
-        return ""
+    if response.status in (200, 201):
+        return _why_rewritten(draft, json.loads(response.body))
     error = refusal(response)
     if isinstance(error, Unavailable):
         raise error
@@ -45,6 +46,15 @@ async def why_undo_is_refused(call: KubeCall, draft: Draft) -> str:
     is_denied = response.status == 403 or "denied" in error.message
     if is_denied and "exceeded quota" not in error.message:
         return f"The cluster would refuse to restore it: {error.message}"
+    return ""
+
+
+def _why_rewritten(draft: Draft, tried: Object) -> str:
+    """A webhook that replaces the current value on every update would also replace it in the undo."""
+    rewritten = {each.path for each in differences(draft.old, visible(draft.address.kind, tried))}
+    for each in draft.changed_fields:
+        if each.path in rewritten:
+            return f"An admission webhook would not let {each.path} return to its current value."
     return ""
 
 

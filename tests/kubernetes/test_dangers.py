@@ -42,6 +42,9 @@ async def test_a_service_that_will_select_no_ready_pod_is_named(tools, shop, kub
     stopped = await caution(tools, "patch", **scale(0))
     assert ("Service web will select no ready pod" in stopped, "zero replicas" in stopped) == (True, True)
     assert await caution(tools, "patch", **scale(2)) == ""
+    for port, is_named in [("htpp", True), (8080, False)]:
+        moved = {"spec": {"ports": [{"port": 80, "targetPort": port}]}}
+        assert (f"port {port}" in await caution(tools, "patch", kind="svc", name="web", patch=moved)) == is_named
     assert await caution(tools, "delete", kind="deploy", name="spare") == ""
 
     undos = await tools.plan(("patch", select("spare")), ("patch", scale(0)))
@@ -117,7 +120,10 @@ async def test_what_argo_cd_and_flux_delete_is_listed(tools, shop):
         assert ("store/data and its data" in own.caution, bool(own.irreversible)) == (True, True)
     plain = await tools.preview("delete", kind="application", name="plain")
     assert (len(plain.changes.changes), "stay" in notes(plain)) == (1, True)
-    assert not (await tools.preview("delete", kind="application", name="new")).changes.is_complete
+    child = {"group": "argoproj.io", "kind": "Application", "namespace": shop.namespace, "name": "store"}
+    create_custom(shop, "Application", "parent", metadata=cascading, status={"resources": [child]})
+    for name in ("new", "parent"):
+        assert not (await tools.preview("delete", kind="application", name=name)).changes.is_complete
 
 
 async def test_one_removed_alert_is_shown_as_one_item(tools, shop):

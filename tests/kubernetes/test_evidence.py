@@ -107,7 +107,11 @@ async def test_a_mutating_webhook_is_shown_and_one_that_reverts_a_value_is_named
             return mutation(*({"op": "add", "path": f"/data/{key}", "value": values[key]} for key in values))
         return None
 
+    shop.create(config_map("legacy", image="mirror/web:1", mode="fast"))
     with webhook(shop, "mutating", review):
+        assert "data.mode" in await why_final(
+            tools, "patch", kind="cm", name="legacy", patch={"data": {"mode": "safe"}}
+        )
         await tools.run("apply", manifest=config_map(image="web:1"))
         assert "mode: safe" in tools.previews[0].changes.changes[0].after
         for value in ("fast", None):

@@ -158,6 +158,17 @@ async def test_a_deletion_keeps_the_dependents_and_its_undo_adopts_them(tools, s
     assert {each["metadata"]["uid"] for each in shop.get("pods")["items"]} == pods
 
 
+async def test_a_stateful_set_is_replaced_while_its_pod_keeps_running(tools, shop):
+    body = deployment(replicas=1) | {"kind": "StatefulSet"}
+    shop.create(body)
+    shop.wait_for_pods(1)
+    uid = shop.get("pods", "web-0")["metadata"]["uid"]
+    body["spec"]["podManagementPolicy"] = "Parallel"
+    await tools.plan(("delete", {"kind": "sts", "name": "web", "keep_dependents": True}), ("apply", {"manifest": body}))
+    assert shop.get("statefulsets", "web")["spec"]["podManagementPolicy"] == "Parallel"
+    assert shop.get("pods", "web-0")["metadata"]["uid"] == uid
+
+
 async def test_a_log_is_searched_beyond_its_end(tools):
     lines = [f"request {number} served {'.' * 100}" for number in range(1, 20_001)]
     lines[1_200] = "ERROR: disk full"
