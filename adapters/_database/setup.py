@@ -190,14 +190,8 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
         statements += setup_sql.grant_statements(settings, relations)
     grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
     statements += [*grants, *policies, *mask_statements(settings, request.saved, flow.types)]
-    notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations) + access_notes + login_notes
-    notes += privacy_notes(settings, flow.types)
-    if functions := definer_functions(owner, "public" if is_own else settings.reader):
-        notes.append(
-            f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
-            "Revoke EXECUTE on any that returns secrets or acts outside the database."
-        )
-
+    notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations)
+    notes += privacy_notes(settings, flow.types) + access_notes + login_notes
     return Plan(
         settings,
         [*logins, *statements],
@@ -276,8 +270,13 @@ def _planned_access(
     is_own = setup_sql.has_own_logins(settings)
     needs = Needs(Dependencies(dependencies), settings, tables, is_granting=is_own, is_administrator=is_administrator)
     rows = RowSecurity(secured, settings, tables, needs.trigger_tables(), is_administrator=is_administrator)
-    notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas()) + rows.notes()
-    return needs.grant_statements(), rows.statements(), notes, rows.has_offer
+    notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas())
+    if functions := definer_functions(owner, "public" if is_own else settings.reader) + needs.reader_definers():
+        notes.append(
+            f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
+            "Revoke EXECUTE on any that returns secrets or acts outside the database."
+        )
+    return needs.grant_statements(), rows.statements(), notes + rows.notes(), rows.has_offer
 
 
 def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Settings:

@@ -78,6 +78,11 @@ class Needs:
         opened = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
         return {item.schema for item in (*self._tables, *opened)}
 
+    def reader_definers(self) -> list[str]:
+        """Return the SECURITY DEFINER functions that the reader is about to get for policies."""
+        items = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
+        return sorted({f"{item.schema}.{item.name}" for item in items if item.is_definer})
+
     def trigger_tables(self) -> set[tuple[str, str]]:
         """Return the other tables that the writer may need."""
         items = (use.item for use in self._uses if use.login == "writer")
