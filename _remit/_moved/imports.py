@@ -83,7 +83,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.proposal:StepView",
         "execution.views._group_status:calls_by_state",
     ),
-    "server.agent_api.tools": ("remit._compat.proposals:is_undo_request", "server.agent_api.results:untrusted_fields"),
+    "server.agent_api.tools": (
+        "remit._compat.proposals:is_undo_request",
+        "server.agent_api._wrapped:normalize_options",
+        "server.agent_api.results:untrusted_fields",
+    ),
     "server.cli.approval_view": ("server.admin.approvals:ApprovalScreen",),
     "server.configuration.validation": (
         "execution.sagas.publishing.purge_urls:BATCHES_MAX",
