@@ -6,6 +6,7 @@ from pydantic import ValidationError
 from adapters._kubernetes.client import Response
 from execution.api.model import Rejected
 from server.intents._connectors.arguments import dump_arguments
+from tests.connectors import connected
 from tests.kubernetes.shop import TOOLS, config_map, containers, deployment, fields, job, manifest, notes, scale
 from tests.kubernetes.test_previews import IMAGE, refusal
 from tests.services import wait_until
@@ -23,6 +24,13 @@ def serve_log(tools, lines, bytes_max=10**9):
         return Response(status=200, body=body)
 
     tools.client.http.request = respond
+
+
+def create_cron_job(shop):
+    path = f"/apis/batch/v1/namespaces/{shop.namespace}/cronjobs"
+    template = {"metadata": {"labels": {"team": "data"}}, "spec": job()["spec"]}
+    spec = {"schedule": "0 3 * * *", "suspend": True, "jobTemplate": template}
+    shop.cluster.create(path, manifest("CronJob", "report", "batch/v1", spec=spec))
 
 
 def wait_for_revision(shop, number):
@@ -54,9 +62,19 @@ def test_arguments_that_exclude_each_other_are_refused(tool, arguments):
         TOOLS[tool].arguments(**arguments)
 
 
-def test_a_retry_neither_rolls_back_nor_runs_a_cronjob_twice():
-    for tool, arguments in [("patch", WEB | {"to_revision": "previous"}), ("apply", {"run_cronjob": "report"})]:
-        assert not TOOLS[tool].is_idempotent(TOOLS[tool].arguments(**arguments))
+async def test_a_retry_neither_rolls_back_nor_runs_a_cronjob_twice(shop, tmp_path, limited_token):
+    create_cron_job(shop)
+    shop.create(deployment(replicas=0))
+    wait_for_revision(shop, 1)
+    shop.patch("deployments", "web", containers({"name": "web", "image": "web:2"}))
+    wait_for_revision(shop, 2)
+    calls = [("prod_patch", WEB | {"to_revision": "previous"}), ("prod_apply", {"run_cronjob": "report"})]
+    async with connected(shop.home(tmp_path / "home", limited_token)) as agent:
+        for tool, arguments in calls:
+            done = await agent.run(tool, arguments)
+            again = await agent.propose(tool, arguments)
+            assert (done["state"], again["command_id"]) == ("SUCCESS", done["command_id"])
+    assert (shop.container()["image"], len(shop.get("jobs")["items"])) == ("web:1", 1)
 
 
 async def test_a_deployment_returns_to_an_earlier_revision(tools, shop):
@@ -79,10 +97,7 @@ async def test_a_deployment_returns_to_an_earlier_revision(tools, shop):
 
 
 async def test_a_cronjob_runs_now_and_only_once(tools, shop):
-    path = f"/apis/batch/v1/namespaces/{shop.namespace}/cronjobs"
-    template = {"metadata": {"labels": {"team": "data"}}, "spec": job()["spec"]}
-    spec = {"schedule": "0 3 * * *", "suspend": True, "jobTemplate": template}
-    shop.cluster.create(path, manifest("CronJob", "report", "batch/v1", spec=spec))
+    create_cron_job(shop)
     assert (await refusal(tools.preview("apply", run_cronjob="absent"))).code == "not_found"
     preview = await tools.preview("apply", run_cronjob="report")
     assert ("suspended" in notes(preview), "The Job runs" in preview.changes.changes[0].irreversible) == (True, True)
