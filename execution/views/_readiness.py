@@ -21,6 +21,7 @@ from execution.core._readiness import (
 )
 from execution.core._undo_order import UNDO_FIRST
 from execution.core.command import SagaState
+from execution.core.states import State
 from execution.engine._group_waits import awaited_positions
 from execution.proposal import CommandView, SystemMessage
 from execution.store import registry
@@ -33,7 +34,7 @@ _POLL_S: Final = 5.0
 _PHRASES: Final = {
     ReadinessState.REVERTED: "has since been reverted",
     ReadinessState.STUCK: "is stuck",
-    ReadinessState.PENDING: "is not ready yet",
+    ReadinessState.PENDING: "is not known to be ready yet",
     ReadinessState.READY: "became ready",
 }
 """The first state that applies to one of a plan's calls is reported for the plan."""
@@ -42,6 +43,10 @@ _ADVICE: Final = {
     ReadinessState.STUCK: "Tell the user why it is stuck. Offer to correct the cause, or to undo this command.",
     ReadinessState.REVERTED: "Tell the user. Find out what reverted it before you propose the change again.",
 }
+_CORRECT: Final = (
+    "Correct the cause and propose the whole plan again. If the call only needed more time, allow it more. To try "
+    "exactly the same calls again, set the plan's `repeat_of` to this command_id."
+)
 
 
 def with_readiness(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, now_ms: int) -> CommandView:
@@ -67,7 +72,8 @@ def with_plan_readiness(
         if not seen:
             return view
         if all(each.readiness.state is ReadinessState.READY for each in seen.values()):
-            return replace(_reported(view, "What it started", "", seen[max(seen)]), messages=view.messages)
+            latest_ms = max(each.since_ms for each in seen.values())
+            return _reported(view, "What it started", "", Observation(Readiness(ReadinessState.READY), latest_ms))
         position = _worst(seen)
         return _reported(view, f"Call {position}", f"call_{position}", seen[position])
     if view.ending is None and not plan.root.is_terminal and not view.reviews:
@@ -150,7 +156,7 @@ def _reported(view: CommandView, subject: str, step: str, seen: Observation) -> 
     is_undo = view.undoes is not None and state is ReadinessState.STUCK
     return replace(
         view,
-        live=view.live and state is not ReadinessState.REVERTED,
+        live=view.live and state is ReadinessState.PENDING,
         next_action="tell_user",
         next_poll_after_s=_POLL_S if state is ReadinessState.PENDING else view.next_poll_after_s,
         revision_advice="Tell the user why it is stuck." if is_undo else _ADVICE[state],
@@ -176,7 +182,10 @@ def _after_giving_up(view: CommandView, position: int, seen: Observation | None)
         say_to_user=f"{first.removesuffix('.')}. {problem} {rest}".rstrip(),
         messages=(*_messages(f"call_{position}", readiness), *view.messages),
     )
-    return replace(view, problems=(problem, *view.problems)) if view.done else view
+    if not view.done:
+        return view
+    view = replace(view, problems=(problem, *view.problems))
+    return replace(view, next_action="fix_input", revision_advice=_CORRECT) if view.state == State.FAILED else view
 
 
 def _messages(step: str, readiness: Readiness) -> tuple[SystemMessage, ...]:

@@ -142,7 +142,7 @@ async def test_blue_serves_throughout_a_plan_whose_green_crashes(desk, shop):
         waiting = await agent.plan(*blue_green("web:crash", wait_ready_seconds=3))
         assert "waits up to 3 seconds for this to become ready" in await agent.page(waiting)
         ended = await agent.approve(waiting)
-        assert (ended["state"], ended["error_code"]) == ("FAILED", "not_ready")
+        assert (ended["state"], ended["error_code"], ended["next_action"]) == ("FAILED", "not_ready", "fix_input")
         assert ended["calls"] == {"UNDONE": "1", "NOT_RUN": "2-3"}
         assert "Call 1 did not become ready. A container keeps crashing." in ended["say_to_user"]
         assert "CrashLoopBackOff" in message(ended)
