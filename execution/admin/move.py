@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from execution.core import nested
-from execution.core._groups import is_awaiting_restore_review
+from execution.core._groups import is_awaiting_restore_review, is_group
 from execution.core.apply import landed_receipt
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import FactType
@@ -38,19 +38,24 @@ _BACK_TO_QUEUE: Final = {
 
 
 def commands_affected_by_move(conn: Connection, incarnation: str) -> tuple[list[str], list[str]]:
-    """Return the commands that have open placeholders, and those whose pivot another copy carried out."""
-    waiting, ran_elsewhere = [], []
+    """Return the commands that have open placeholders, and those whose pivot another copy carried out.
+
+    Plans come first, which is the order in which to resume them: a call may write only while its plan is running.
+    """
+    waiting: list[Command] = []
+    ran_elsewhere = []
     # A command can finish before the confirmation, if a lookup finds its write. Its placeholder then opens a review.
     finished = (root for root in _roots(conn, registry.RootFilter(blocked=True)) if root.is_terminal)
     for root in (*_roots(conn, registry.RootFilter(unfinished=True)), *finished):
         saga = registry.load_saga(conn, root.command_id)
         if _open_placeholders(saga, incarnation) or is_awaiting_restore_review(saga):
-            waiting.append(root.command_id)
+            waiting.append(root)
         elif root.is_terminal:
             continue
         if any(_is_adopted_pivot(saga, row, incarnation) for row in saga.members):
             ran_elsewhere.append(root.command_id)
-    return waiting, ran_elsewhere
+    waiting.sort(key=lambda root: not is_group(root))
+    return [root.command_id for root in waiting], ran_elsewhere
 
 
 def _roots(conn: Connection, wanted: registry.RootFilter) -> Iterator[Command]:

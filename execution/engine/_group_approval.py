@@ -246,8 +246,6 @@ def _lapse_reason(conn: Connection, evidence: _Evidence, now_ms: int) -> str | N
     approval = group.approval_pending_or_given()
     if approval is None or approval.approval_id != evidence.approval.approval_id or is_withdrawn(conn, approval):
         return "the plan's approval was withdrawn"
-    if is_awaiting_restore_review(group):
-        return "the journal was restored"
     return "the plan's approval has expired" if approval.expires_at_ms <= expiry_clock_ms(conn, now_ms) else None
 
 
@@ -258,6 +256,8 @@ def _recheck_before_sending(
         return  # compensations, steps after the call's pivot and steps that a person approved outlive the group's
     if not evidence.link.rollback:
         evidence = replace(evidence, group=registry.load_saga(conn, evidence.link.group_id))
+        if is_awaiting_restore_review(evidence.group):  # the call normally waits for that at its turn
+            raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, ("the journal was restored",))
     why = _lapse_reason(conn, evidence, drive.env.clock.now_ms())
     if why or is_withdrawn(conn, approval):
         raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, (why or "taken_back",))

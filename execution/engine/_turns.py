@@ -2,7 +2,7 @@
 
 A call checks its turn before it reads anything for its write, because an earlier call may still change what it would
 read. The fence checks again under a lock, so two workers cannot both find that it is their turn. A call that ends wakes
-the next ones, and polling covers for a lost wake-up.
+the next ones, and polling covers for a lost wake-up. After a restore or a move, a plan's call also waits for its plan.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import partial
 
+from execution.core._groups import is_awaiting_restore_review, link_of
 from execution.core._order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
 from execution.core.apply import void_approvals
 from execution.core.command import Command, SagaState
@@ -63,11 +64,23 @@ class Turn:
 
 
 async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
-    """Read whether it is the saga's turn to write. Commands that are not ordered need no query."""
+    """Read whether it is the saga's turn to write. Single commands that are not ordered need no query."""
+    link = link_of(saga.root)
+    if link is not None and not link.rollback and await env.store.hot(partial(_is_plan_paused, link.group_id)):
+        return Turn(line=turns.Line(ahead=(link.group_id,)))
     order = env.catalog.write_order(saga.root)
     if order is WriteOrder.PARALLEL:
         return Turn()
     return await env.store.hot(PrefetchingWork(partial(_read_turn, saga, order)))
+
+
+def _is_plan_paused(plan_id: str, conn: Connection) -> bool:
+    """Whether the plan waits for its review after a restore. The calls of a stopped plan go on to be cancelled."""
+    try:
+        plan = load_saga(conn, plan_id)
+    except CommandNotFound:  # only in an altered journal, which the fence refuses
+        return False
+    return plan.root.ending is None and is_awaiting_restore_review(plan)
 
 
 def _read_turn(saga: SagaState, order: WriteOrder, conn: Connection) -> Turn:

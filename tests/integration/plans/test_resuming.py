@@ -4,6 +4,9 @@ import shutil
 
 import pytest
 
+from execution.admin import move
+from execution.core._groups import GROUP
+from execution.store.registry import load_saga
 from server.machine import SystemClock
 from tests.integration.plans.conftest import Planner, items, planning
 from tests.integration.plans.test_authority import alter
@@ -103,6 +106,22 @@ async def stop_at(shelf, moment):
     return status
 
 
+def pause_between_resumptions(shelf, monkeypatch):
+    """Let the worker do all that it can after each command is resumed. Return the list of their types."""
+    resume, resumed = move.resume_after_move, []
+
+    def is_idle():
+        return not alter(shelf, DUE + " OR lease_owner IS NOT NULL", SystemClock().now_ms())
+
+    async def resume_and_pause(store, clock, root_id, **options):
+        await resume(store, clock, root_id, **options)
+        resumed.append((await store.read(lambda conn: load_saga(conn, root_id))).root.command_type)
+        await shelf.until(is_idle)
+
+    monkeypatch.setattr(move, "resume_after_move", resume_and_pause)
+    return resumed
+
+
 @pytest.mark.parametrize(
     ("moment", "has_worker"),
     [
@@ -110,7 +129,7 @@ async def stop_at(shelf, moment):
         *((each, True) for each in ("before approval", "before a call's checks", "during a call", "in the rollback")),
     ],
 )
-async def test_a_plan_continues_after_a_confirmed_move(shelf, moment, has_worker, tmp_path):
+async def test_a_plan_continues_after_a_confirmed_move(shelf, moment, has_worker, tmp_path, monkeypatch):
     desk, status = shelf.desk, await stop_at(shelf, moment)
     shutil.move(shutil.copy(journal := desk.home / "remit.db", tmp_path / "moved.db"), journal)
     if not has_worker:
@@ -119,7 +138,9 @@ async def test_a_plan_continues_after_a_confirmed_move(shelf, moment, has_worker
         if has_worker:
             assert (await state_of(shelf, status, "NEEDS_REVIEW"))["state"] == "NEEDS_REVIEW"
             await shelf.until(lambda: not alter(shelf, DUE, SystemClock().now_ms()))
+            resumed = pause_between_resumptions(shelf, monkeypatch)
             assert status["command_id"] in str(await shelf.operator("confirm-move"))
+            assert resumed[0] == GROUP
         if moment == "before approval":
             await desk.approve(await agent.settled(status))
         ended = await Planner(desk, agent.send, agent.tools).ended(status, or_state="AWAITING_APPROVAL")
