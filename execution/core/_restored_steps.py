@@ -32,6 +32,8 @@ STATE_NOT_RECORDED: Final = "state_not_recorded"
 """The code of a lookup that has no earlier reading, or no present one, to compare."""
 INCONCLUSIVE_READINGS: Final = frozenset({STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED})
 """The codes of lookups that have read the objects, and leave the decision to an operator."""
+NOTHING_CHANGED: Final = "nothing_changed"
+"""Why Remit closed the review of a restored plan that still needs its approval."""
 _READ_UNCHANGED: Final = "read_unchanged"
 
 

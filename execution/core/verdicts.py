@@ -183,14 +183,28 @@ def describe_review(saga: SagaState, review: Review) -> str:
 
 def _describe_restored_plan(facts: Mapping[str, Any]) -> str:
     restored = "The journal was restored, and calls of this plan may have run after the backup"
+    if undone := facts.get("reversed_calls"):
+        return (
+            f"{restored}: the journal lists {_name_calls(undone)} as done, but the target system shows that this was "
+            "rolled back or undone since. Check what stands, abandon the plan, and have the agent propose what is "
+            "missing."
+        )
     if changed := facts.get("changed_calls"):
         return (
             f"{restored}: Remit read the objects of {_name_calls(changed)}, and they have changed. Check what was "
             "done, abandon the plan, and have the agent propose what is missing."
         )
     unread = facts.get("unread_calls")
+    if unread == []:
+        return (
+            f"{restored}. Their objects are unchanged, so either they did not run, or they ran and were rolled back "
+            "or undone. Continue if the plan should run, even for a second time. Otherwise abandon it."
+        )
     limit = f", and its readings prove nothing about {_name_calls(unread)}" if unread else ""
-    return f"{restored}{limit}. Check the target systems, and continue only if none of the remaining calls has run."
+    return (
+        f"{restored}{limit}. Check the target systems. Continue only if the finished calls still stand and none of "
+        "the remaining calls has run. Calls that ran and were rolled back would run again."
+    )
 
 
 def _name_calls(positions: Sequence[int]) -> str:
@@ -326,8 +340,8 @@ def _describe_rollback(saga: SagaState) -> str:
 def _describe_continue(review: Review, row: Command) -> str:
     if review.cause == RESTORED:
         return (
-            "Run the plan's remaining calls. Refused if Remit reads that one of their objects has changed. It cannot "
-            "compare every kind of call, so check first that none has run."
+            "Run the plan's remaining calls. Refused if Remit reads that one of their objects has changed, or that a "
+            "finished call was reversed. It cannot compare every kind of call, so check that first."
         )
     if review.kind is ReviewKind.NESTED_SAGA_FAILED:
         return "Run the remaining steps without the nested saga. It is not retried."

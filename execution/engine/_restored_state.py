@@ -1,7 +1,9 @@
 """Records the state of a command's objects when a person is asked, and compares a restored plan with that record.
 
 A plan's calls have no rows until their turn, so a restored journal has nothing to look up for those that ran after the
-backup. If every object is as the journal expects, none of them has run, and the plan continues without a ruling.
+backup. If every object is as the journal expects, either none of them has run, or they ran and were rolled back. A plan
+that had no approval yet then asks for it as usual. An approved plan needs a ruling, so that it never runs again
+unnoticed. It cannot continue if a call that the journal lists as finished was reversed.
 """
 
 from __future__ import annotations
@@ -10,13 +12,13 @@ import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol, runtime_checkable
 
 from execution.admission._groups import StoredCall
 from execution.core._attachments import AttachmentKind
 from execution.core._groups import RESTORED, is_group, listed_calls, progress_of
 from execution.core._readings import Reading, Readings, from_document, to_document
-from execution.core._restored_steps import STATE_CHANGED
+from execution.core._restored_steps import NOTHING_CHANGED, STATE_CHANGED
 from execution.core._root_context import root_context
 from execution.core._undo import undoes
 from execution.core.command import Approval, Command, Review, SagaState, StepContext
@@ -24,10 +26,11 @@ from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.events import canonical
 from execution.core.next_action import Next, close_reviews
 from execution.core.outcomes import CannotTell
-from execution.core.states import State, Verdict
+from execution.core.states import ApprovalState, State, Verdict
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_preview import find_change
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
+from execution.ports import Ports
 from execution.store import registry
 from execution.store._groups import load_documents
 from execution.store._proposed_state import after_writes, call_reading_name, load_proposed_state, readings_of_call
@@ -36,23 +39,32 @@ from execution.store.connection import Connection
 
 _FINISHED_CALLS: Final = "finished_calls"
 """In a review's facts, how many calls had finished when the plan's objects were compared."""
-_NOTHING_CHANGED: Final = "nothing_changed"
 _REREAD_MS: Final = 60_000
+
+
+@runtime_checkable
+class ReversalSupport(Protocol):
+    """An `UndoSupport` whose calls have no readings, but whose system can tell that one was reversed."""
+
+    async def was_reversed(self, ports: Ports, call: SagaState, installation: str) -> bool | CannotTell:
+        """Return whether the system shows that the finished call was undone."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _PlanRecord:
-    """What the journal knows: the readings at the approval request, and those of each finished call."""
+    """What the journal knows: the readings at the approval request, and each finished call with its readings."""
 
     proposed: Readings
+    calls: Sequence[SagaState]
     finished: Sequence[SavedValues]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Comparison:
-    """The positions of the remaining calls whose objects have changed, and of all calls that cannot be compared."""
+    """Positions of calls: remaining ones whose objects changed, finished ones that were reversed, and unclear ones."""
 
     changed: list[int]
+    reversed: list[int]
     unknown: list[int]
 
 
@@ -81,18 +93,32 @@ async def settle_restored_plan(env: WorkerContext, saga: SagaState) -> UnitOfWor
     if isinstance(found, CannotTell):
         due_ms = draft.now_ms + _REREAD_MS
         draft.set(review.root_id, next_check_at_ms=min(due_ms, saga.root.next_check_at_ms or due_ms))
-    elif found.changed or found.unknown or sum(each.closed_at_ms is None for each in saga.reviews) > 1:
-        read = {_FINISHED_CALLS: len(record.finished), "changed_calls": found.changed, "unread_calls": found.unknown}
+    elif not (record.proposed or found.reversed):
+        return None  # nothing could be compared, so the review has nothing to add
+    elif found.changed or found.reversed or found.unknown or _needs_ruling(saga):
+        read = {
+            _FINISHED_CALLS: len(record.finished),
+            "changed_calls": found.changed,
+            "reversed_calls": found.reversed,
+            "unread_calls": found.unknown,
+        }
         draft.put_review(replace(review, facts=canonical(facts | read)))
     else:
-        close_reviews(draft, review.root_id, _NOTHING_CHANGED)
+        close_reviews(draft, review.root_id, NOTHING_CHANGED)
         draft.put_review(replace(draft.saga.review(review.review_id), verdict=Verdict.CONTINUE))
         draft.set(review.root_id, next_check_at_ms=draft.now_ms)
     return draft
 
 
+def _needs_ruling(saga: SagaState) -> bool:
+    """Whether the plan has another open review, or would otherwise run without anybody being asked."""
+    approval = saga.approval_pending_or_given()
+    is_approved = approval is not None and approval.state is ApprovalState.APPROVED
+    return is_approved or bool(progress_of(saga).calls) or sum(each.closed_at_ms is None for each in saga.reviews) > 1
+
+
 async def objection_to_continuing(drive: LeasedSaga, review: Review) -> str | None:
-    """Return why a restored plan may not continue: `continue` says that none of its remaining calls has run."""
+    """Return why a restored plan may not continue: `continue` says that its calls stand as the journal shows."""
     if review.verdict != Verdict.CONTINUE or not _is_restore_review(drive.saga, review):
         return None
     found = await drive.with_heartbeat(_has_changed(drive.env, drive.saga))
@@ -107,8 +133,8 @@ async def _has_changed(env: WorkerContext, saga: SagaState) -> bool | CannotTell
         found = await _compare_plan(env, saga.root, record)
         if isinstance(found, CannotTell):
             return found
-        if found.changed or not found.unknown:
-            return bool(found.changed)
+        if found.changed or found.reversed or not found.unknown:
+            return bool(found.changed or found.reversed)
     return await _differs_from_preview(env, saga)
 
 
@@ -172,32 +198,58 @@ async def _read_plan(env: WorkerContext, group: Command) -> Readings | CannotTel
 
 
 def _load_record(saga: SagaState, conn: Connection) -> _PlanRecord | None:
-    """Return None if there is nothing to compare with, or if the plan is being rolled back."""
+    """Return None if the plan is being rolled back."""
     progress = progress_of(saga)
-    proposed = load_proposed_state(conn, saga.root.command_id)
-    if proposed is None or progress.undos or saga.root.ending is not None:
+    if progress.undos or saga.root.ending is not None:
         return None
-    calls = (registry.find(conn, command_id) for command_id in progress.calls)
-    finished = [load_saved_values(conn, call.command_id) for call in calls if call and call.state is State.SUCCESS]
-    return _PlanRecord(proposed=proposed, finished=finished)
+    roots = (registry.find(conn, command_id) for command_id in progress.calls)
+    finished = [root.command_id for root in roots if root and root.state is State.SUCCESS]
+    return _PlanRecord(
+        proposed=load_proposed_state(conn, saga.root.command_id) or {},
+        calls=[registry.load_saga(conn, each) for each in finished],
+        finished=[load_saved_values(conn, each) for each in finished],
+    )
 
 
 async def _compare_plan(env: WorkerContext, group: Command, record: _PlanRecord) -> _Comparison | CannotTell:
     """Finished calls are compared too, because the lost history may have rolled them back."""
-    now = await _read_plan(env, group)
+    now = await _read_plan(env, group) if record.proposed else {}
     if isinstance(now, CannotTell):
         return now
-    comparison = _Comparison(changed=[], unknown=[])
+    comparison = _Comparison(changed=[], reversed=[], unknown=[])
     for position in range(1, len(listed_calls(group)) + 1):
         expected = _expected_state(record, position)
         found = readings_of_call(now, position)
+        is_finished = position <= len(record.finished)
         is_comparable = bool(found) and expected.keys() == found.keys()
         if not is_comparable or not all(each.digest for each in (*expected.values(), *found.values())):
-            comparison.unknown.append(position)
-        elif differing := [each for name, each in found.items() if each.digest != expected[name].digest]:
-            is_proof = position > len(record.finished) and any(_is_unaffected(each, record) for each in differing)
-            (comparison.changed if is_proof else comparison.unknown).append(position)
+            is_reversed = is_finished and await _was_reversed(env, record.calls[position - 1])
+            if isinstance(is_reversed, CannotTell):
+                return is_reversed
+            (comparison.reversed if is_reversed else comparison.unknown).append(position)
+        elif differing := {name: each for name, each in found.items() if each.digest != expected[name].digest}:
+            if is_finished and _is_as_before(record, position, differing):
+                comparison.reversed.append(position)
+            elif not is_finished and any(_is_unaffected(each, record) for each in differing.values()):
+                comparison.changed.append(position)
+            else:
+                comparison.unknown.append(position)
     return comparison
+
+
+async def _was_reversed(env: WorkerContext, call: SagaState) -> bool | CannotTell:
+    definition = env.catalog.find(call.root.command_type, call.root.definition_version)
+    support: object = env.catalog.intents[definition.intent].undo if definition else None
+    if not isinstance(support, ReversalSupport):
+        return False
+    return await env.performer.read(support.was_reversed(env.performer.ports, call, env.installation))
+
+
+def _is_as_before(record: _PlanRecord, position: int, found: Readings) -> bool:
+    """Whether these objects of a finished call are as they were just before it."""
+    before = from_document(record.finished[position - 1].before)
+    before = before or after_writes(readings_of_call(record.proposed, position), record.finished[: position - 1])
+    return all(name in before and before[name].digest == each.digest for name, each in found.items())
 
 
 def _expected_state(record: _PlanRecord, position: int) -> Readings:

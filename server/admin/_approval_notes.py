@@ -8,7 +8,7 @@ from execution.core._attachments import full_receipt
 from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
 from execution.core._order import held_after
 from execution.core._projection import ADVISORY_FIELD
-from execution.core._restored_steps import asks_whether_it_ran
+from execution.core._restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
@@ -30,7 +30,7 @@ _ASKED_AGAIN: Final = {
 def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
-    notes += _open_reviews(saga)
+    notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += notes_for_approver(conn, root)
     if not wrapped_tool_name(root.command_type) or _reads_its_objects(saga):
@@ -62,6 +62,15 @@ def _open_reviews(saga: SagaState) -> list[str]:
     return [
         f"This may already have run, for example after the backup that was restored. Rule on its review ({reviews}) "
         "before you approve: see the inbox or `remit review ls`."
+    ]
+
+
+def _restored_plan(saga: SagaState) -> list[str]:
+    if not any(review.reason == NOTHING_CHANGED for review in saga.reviews):
+        return []
+    return [
+        "The journal was restored while this plan waited. Its objects are unchanged, but it may have run after the "
+        "backup and been rolled back or undone. If so, approving it runs it again."
     ]
 
 

@@ -10,11 +10,14 @@ from tests.database.writing import arguments, numbers
 from tests.integration.wrapped.profiled import until
 from tests.integration.wrapped.test_restore import (
     back_up,
+    back_up_before_second_call,
+    compared_calls,
     found_not_run,
     operator,
     propose_plan,
     reaches,
     restored,
+    review_text,
     reviews,
     rule,
 )
@@ -83,3 +86,21 @@ async def test_a_plan_whose_rows_have_changed_cannot_continue(db, tmp_path):
         await desk.approve(waiting)
         await reaches(agent, waiting, "SUCCESS")
     assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [5, 5, 5, 5, 0]
+
+
+async def test_a_transfer_that_was_reversed_after_the_backup_cannot_continue(db, tmp_path, monkeypatch):
+    db.sql("CREATE TABLE account (id integer PRIMARY KEY, credit integer); INSERT INTO account VALUES (1, 100), (2, 0)")
+    desk = await asyncio.to_thread(home_for, db, tmp_path)
+    back_up_before_second_call(desk, monkeypatch)
+    debit = arguments("UPDATE account SET credit = credit - 5 WHERE id = 1")
+    async with connected(desk) as agent:
+        status = await propose_plan(agent, (TOOL, debit), (TOOL, add_credit(2)))
+        assert (await agent.approve(status))["state"] == "SUCCESS"
+        assert (await agent.undo(status))["state"] == "SUCCESS"
+
+    async with restored(desk) as agent:
+        await operator(desk, "freeze", "off")
+        await until(lambda: 1 in compared_calls(desk))
+        assert "lists call 1 as done" in await review_text(desk, status)
+        assert await rule(desk, status, "continue") == "refused: state_changed"
+    assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [100, 0]

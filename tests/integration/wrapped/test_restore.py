@@ -79,6 +79,11 @@ def compared_calls(desk):
     return [each["facts"].get("finished_calls") for each in shown]
 
 
+async def review_text(desk, status):
+    review_id = (await reviews(desk))[status["command_id"]]["review_id"]
+    return " ".join((await desk.asks("review", "show", review_id, as_json=False)).stdout.split())
+
+
 async def rule(desk, status, verdict):
     """Return why a worker refused the ruling, or None."""
     review_id = (await reviews(desk))[status["command_id"]]["review_id"]
@@ -219,7 +224,7 @@ async def test_an_undo_that_ran_is_adopted_and_calls_that_did_not_run_still_wait
     assert contents(notes) == as_before | {"same": "same\n", "twice": "3rd\n"}
 
 
-async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_ran(desk, notes):
+async def test_a_plan_can_continue_if_nothing_has_changed_and_cannot_if_its_calls_ran(desk, notes):
     async with serving(desk) as agent:
         ran, waiting, held = [await propose_plan(agent, *file_calls(notes, name)[::-1]) for name in "abc"]
         await operator(desk, "freeze", "on", "--reason", "backup")
@@ -231,13 +236,15 @@ async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_r
         assert (await approved(agent, ran))["state"] == "SUCCESS"
     async with restored(desk) as agent:
         waiting = await reaches(agent, waiting, "AWAITING_APPROVAL")
-        await reaches(agent, held, "HELD")
+        shown = await desk.asks("approve", waiting["command_id"], "--show", as_json=False)
+        assert "been rolled back" in " ".join(shown.stdout.split())
+        await until(lambda: compared_calls(desk) == [0, 0])
         await operator(desk, "freeze", "off")
+        assert "ran and were rolled back" in await review_text(desk, held)
+        assert await rule(desk, held, "continue") is None
         await reaches(agent, held, "SUCCESS")
         assert (await approved(agent, waiting))["state"] == "SUCCESS"
-        (review,) = (await reviews(desk)).values()
-        shown = await desk.asks("review", "show", review["review_id"], as_json=False)
-        assert "calls 1, 2, 3, 4" in " ".join(shown.stdout.split())
+        assert "calls 1, 2, 3, 4" in await review_text(desk, ran)
         assert await rule(desk, ran, "continue") == "refused: state_changed"
         assert await rule(desk, ran, "abandon") is None
         await reaches(agent, ran, "PARTLY_DONE")
@@ -264,40 +271,51 @@ async def test_a_plan_that_was_backed_up_during_a_write_repeats_nothing(desk, tm
         (notes / "c").write_text("b\n")
     async with restored(desk) as agent:
         await operator(desk, "freeze", "off")
+        await until(lambda: compared_calls(desk) == [2])  # a ruling is bound to the facts that it was signed for
         if last_call_ran:
-            await until(lambda: compared_calls(desk) == [2])  # a ruling is bound to the facts that it was signed for
             assert await rule(desk, status, "continue") == "refused: state_changed"
         else:
+            assert await rule(desk, status, "continue") is None
             await reaches(agent, status, "SUCCESS")
-            assert await reviews(desk) == {}
     assert contents(notes) == {"b": "budget for 2027\n", "c": "b\n"}
     assert len((relay / "writes").read_text().split()) == (2 if last_call_ran else 3)
 
 
-@pytest.mark.parametrize("second_call_ran", [False, True])
-async def test_a_call_of_a_plan_is_compared_with_what_the_earlier_calls_left(desk, notes, monkeypatch, second_call_ran):
-    note = notes / "a"
-    note.write_text("old\n")
+def back_up_before_second_call(desk, monkeypatch):
+    """Make the backup when a plan's first call has finished and its second was just admitted."""
     admit = _groups._admit
 
     async def back_up_after_admission(drive, now, link):
         result = await admit(drive, now, link)
-        if link.position == 2:
+        if link.position == 2 and not (desk.home.parent / "backup.db").exists():
             back_up(desk)
         return result
 
     monkeypatch.setattr(_groups, "_admit", back_up_after_admission)
+
+
+@pytest.mark.parametrize("left", ["old\n", "first\n", "second\n"], ids=["rolled back", "not run", "ran"])
+async def test_a_call_of_a_plan_is_compared_with_what_the_earlier_calls_left(desk, notes, monkeypatch, left):
+    note = notes / "a"
+    note.write_text("old\n")
+    back_up_before_second_call(desk, monkeypatch)
     async with serving(desk) as agent:
         status = await propose_plan(agent, write(note, "first\n"), write(note, "second\n"))
         assert (await approved(agent, status))["state"] == "SUCCESS"
-    if not second_call_ran:
-        note.write_text("first\n")
+    note.write_text(left)
     modified_at = note.stat().st_mtime_ns
     async with restored(desk) as agent:
         await operator(desk, "freeze", "off")
-        await reaches(agent, status, "SUCCESS")
-    assert note.read_text() == "second\n"
-    assert (note.stat().st_mtime_ns == modified_at) == second_call_ran
+        if left != "second\n":
+            await until(lambda: 1 in compared_calls(desk))
+        if left == "old\n":
+            assert "lists call 1 as done" in await review_text(desk, status)
+            assert await rule(desk, status, "continue") == "refused: state_changed"
+        else:
+            assert left == "second\n" or await rule(desk, status, "continue") is None
+            await reaches(agent, status, "SUCCESS")
+    assert note.read_text() == ("old\n" if left == "old\n" else "second\n")
+    assert (note.stat().st_mtime_ns == modified_at) == (left != "first\n")
 
 
 async def test_a_call_that_cannot_be_read_is_listed_once_under_its_title(desk, tmp_path):
