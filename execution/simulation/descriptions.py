@@ -44,7 +44,10 @@ INVARIANTS: Final = {
     Invariant.IN_ORDER: "An agent's approved calls of a wrapped server run one at a time, in the order proposed.",
     Invariant.SELECTION_HOLDS: "When a call fails, the later calls that were approved with it are held.",
     Invariant.PLAN_IS_SIGNED: "A plan sends only the calls that its signature covers, even from an altered journal.",
-    Invariant.PLAN_IN_ORDER: "A plan's calls take effect once each and in order, and are undone in reverse.",
+    Invariant.PLAN_IN_ORDER: (
+        "A plan's calls take effect once each and in order, and are undone in reverse. After a restore, a person can "
+        "let calls that were rolled back run again."
+    ),
     Invariant.PLAN_IS_TRUE: "A plan that succeeded made every call, and one that failed left nothing behind.",
     Invariant.UNDO_KEEPS_CHANGES: "An undo never overwrites a later change.",
     Invariant.NOTHING_BREAKS: "No background task ends in an unexpected exception.",

@@ -19,10 +19,10 @@ from execution.simulation.fault_profiles import scenario_for_seed
 from execution.simulation.intents._calls import CallSchedule, CallWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._plans import PlanSchedule
-from execution.simulation.intents.schedule import IntentSchedule
+from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import IntentWorld
 from execution.simulation.monitors.witness import Invariant, Violation
-from execution.simulation.run import SimulationDatabase, run_scenario
+from execution.simulation.run import ScheduleResult, SimulationDatabase, run_scenario
 from execution.simulation.scenario import Scenario, WorldKind
 from execution.simulation.shrinker import describe_remaining_faults, shrink_scenario
 
@@ -100,11 +100,7 @@ def _run_seeds(first: int, count: int, kind: AnyWorld) -> SimulationReport:
     report, bench = SimulationReport(), SimulationDatabase()
     started = time.process_time()
     for number, seed in enumerate(range(first, first + count), start=1):
-        result = (
-            run_scenario(scenario_for_seed(seed, kind), bench)
-            if isinstance(kind, WorldKind)
-            else _SCHEDULES.get(kind, IntentSchedule)(bench, kind, seed).run()
-        )
+        result = run_schedule(bench, kind, seed)
         if number % COLLECT_EVERY == 0:
             gc.collect()
         report.schedules[world_name(kind)] += 1
@@ -118,6 +114,15 @@ def _run_seeds(first: int, count: int, kind: AnyWorld) -> SimulationReport:
         ]
     report.cpu_s = time.process_time() - started
     return report
+
+
+def run_schedule(bench: SimulationDatabase, world: AnyWorld, seed: int) -> ScheduleResult:
+    """Run one seed of any world."""
+    if isinstance(world, WorldKind):
+        return run_scenario(scenario_for_seed(seed, world), bench)
+    if issubclass(world, ScheduledWorld):
+        return world.schedule(bench, seed).run()
+    return _SCHEDULES.get(world, IntentSchedule)(bench, world, seed).run()
 
 
 def schedules_per_world(seeds: int, world: str, intents: Sequence[type[IntentWorld]] = ()) -> Mapping[AnyWorld, int]:

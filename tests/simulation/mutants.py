@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import pytest
 
+from adapters._database import _marker_store, repeats
 from execution.admin import operations
 from execution.admission import _insertion, intake
 from execution.core import apply as core_apply
@@ -35,6 +36,7 @@ from execution.core.states import AttemptSettlement, CommandKind, Phase, ResendP
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine import (
+    _restored_state,
     after_restore,
     gates,
     orchestrator,
@@ -53,12 +55,16 @@ from execution.policy import fence as engine_authority
 from execution.policy.fence import command_scopes, fence_for
 from execution.sagas.publishing import saga as publish_article
 from execution.simulation import actors, environment
+from execution.simulation.bench import SimulationDatabase
+from execution.simulation.intents._files import FileWorld
 from execution.simulation.monitors.witness import Invariant
+from execution.simulation.report import AnyWorld, run_schedule
 from execution.simulation.scenario import WorldKind as World
 from execution.store import authority, units
 from execution.store.errors import LocksHeld
 from execution.store.registry import load_saga, locks_of, newest_generation
 from execution.views.status import build_status
+from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 
 Patch = pytest.MonkeyPatch
 SEEDS_MAX: Final = 2_000
@@ -75,13 +81,17 @@ class Mutant:
 
     breaks: Callable[[Patch], None]
     laws: frozenset[Invariant]
-    world: World = World.MIXED
+    world: AnyWorld = World.MIXED
     first: int = 0
 
     @property
     def seeds(self) -> range:
         """The schedules within which it must be noticed."""
         return range(self.first, self.first + SEEDS_MAX)
+
+    def violated_laws(self, seed: int, bench: SimulationDatabase) -> set[Invariant]:
+        """Run one schedule, and return those of `laws` that it violates."""
+        return {violation.law for violation in run_schedule(bench, self.world, seed).violations} & self.laws
 
 
 def answers(patch: Patch, change: Callable[[WriteOutcome], WriteOutcome]) -> None:
@@ -673,7 +683,41 @@ def gives_up_after_a_few_tries(patch: Patch) -> None:
     patch.setattr(environment, "DEFAULT_SETTINGS", replace(environment.DEFAULT_SETTINGS, retry_window_s=0.0))
 
 
-def _of(breaks: Callable[[Patch], None], *laws: Invariant, world: World = World.MIXED, first: int = 0) -> Mutant:
+def trusts_any_marker(patch: Patch) -> None:
+    """The marker of a command that a restore has lost counts as the new command's success."""
+    patch.setattr(_marker_store.Record, "belongs_to", lambda record, call: True)
+
+
+def leaves_the_marker_of_an_undone_write(patch: Patch) -> None:
+    """An undo does not mark its write as undone."""
+
+    async def unmarked(marker: object, record: object) -> None:
+        return None
+
+    patch.setattr(_marker_store.Marker, "mark_undone", unmarked)
+
+
+def repeats_an_update_on_other_rows(patch: Patch) -> None:
+    """A retry that sets the same values is a new proposal, whichever rows it reaches."""
+    patch.setattr(repeats, "digest", lambda forecast: "the same")
+
+
+def continues_after_a_reversed_call(patch: Patch) -> None:
+    """A restored plan continues although a call that the journal lists as done was reversed."""
+
+    async def stands(env: object, call: object) -> bool:
+        return False
+
+    patch.setattr(_restored_state, "_was_reversed", stands)
+    patch.setattr(_restored_state, "_is_as_before", lambda *_: False)
+
+
+def runs_a_rolled_back_plan_again(patch: Patch) -> None:
+    """An approved plan continues after a restore without a ruling, if its objects look unchanged."""
+    patch.setattr(_restored_state, "_needs_ruling", lambda saga: False)
+
+
+def _of(breaks: Callable[[Patch], None], *laws: Invariant, world: AnyWorld = World.MIXED, first: int = 0) -> Mutant:
     return Mutant(breaks, frozenset(laws), world, first)
 
 
@@ -799,5 +843,10 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS, first=56),
     "possessive": _of(takes_what_is_shared_for_its_own, Invariant.SUCCESS_IS_TRUE, world=World.EDGE, first=40),
     "untimely": _of(sends_into_a_window_that_begins, Invariant.WINDOWS_HOLD, world=World.WINDOWS, first=74),
+    "credulous": _of(trusts_any_marker, Invariant.SUCCESS_IS_TRUE, world=RestoreWorld, first=2),
+    "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
+    "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
+    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
+    "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=315),
 }
 """By their numbers in the protocol; those with names have none there."""

@@ -14,6 +14,7 @@ from execution.simulation.bench import SimulationDatabase
 from execution.simulation.intents._calls import CallWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._jobs import JobWorld
+from execution.simulation.intents._plans import PlanSchedule
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.schedule import IntentSchedule
@@ -21,7 +22,9 @@ from execution.simulation.monitors.witness import Invariant
 from execution.simulation.report import run_all_schedules, run_seeds
 from execution.store import _turns as stored_turns
 from remit.orders.memory import MemoryShop
+from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents.worlds import WORLDS
+from tests.simulation.mutants import runs_a_rolled_back_plan_again
 
 
 def leaves_a_failed_child_uncompensated(patch):
@@ -159,10 +162,33 @@ def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
-def test_a_plan_that_was_rolled_back_after_the_backup_runs_again_and_leaves_nothing():
-    report = run_seeds(1034, 1, FileWorld)
+def test_a_plan_that_was_rolled_back_after_the_backup_runs_again_only_after_a_ruling(monkeypatch):
+    bench = SimulationDatabase()
+    for seed in (1034, 2838, *range(315, 5_000)):
+        schedule = PlanSchedule(bench, FileWorld, seed)
+        if schedule._event == "restore" and schedule._world._refused:
+            assert schedule.run().violations == ()
+            calls = [write.text for write in schedule._world.writes if not write.is_undo]
+            if len(set(calls)) < len(calls):
+                break
+    runs_a_rolled_back_plan_again(monkeypatch)
+    assert [each.law for each in PlanSchedule(bench, FileWorld, seed).run().violations] == [Invariant.PLAN_IN_ORDER]
+
+
+@pytest.mark.parametrize(
+    ("world", "law"), [(RestoreWorld, Invariant.PLAN_IS_TRUE), (RetryWorld, Invariant.ONE_COMMAND)]
+)
+def test_the_database_connector_tells_the_truth_and_repeats_nothing(world, law):
+    report = run_all_schedules(60, world=world.name, intents=WORLDS)
     assert report.failed == []
-    assert [ending.split()[0] for ending in report.endings] == ["FAILED"]
+    laws = (law, Invariant.SUCCESS_IS_TRUE, Invariant.UNDO_KEEPS_CHANGES, Invariant.NO_LOST_UPDATE)
+    assert min(report.kills, *(report.checked[each] for each in laws)) > 0
+    assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_the_database_simulation_is_deterministic_for_a_seed():
+    first, second = (RestoreWorld.schedule(SimulationDatabase(), 7).run() for _ in range(2))
+    assert first == second
 
 
 def test_intent_simulation_is_deterministic_for_a_seed():

@@ -49,6 +49,7 @@ QUICK = (
         "secretive",
         "possessive",
     ),
+    *("credulous", "unmarked", "lavish", "halfway"),
 )
 """The mutants that are noticed at once; `python -m tests.soak mutants` hunts all of them."""
 TRACES = (
@@ -242,9 +243,7 @@ def test_simulation_detects_each_mutant(name: str, monkeypatch: pytest.MonkeyPat
     mutant.breaks(monkeypatch)
     bench = SimulationDatabase()
     for seed in mutant.seeds:
-        if mutant.laws & {
-            violation.law for violation in run_scenario(scenario_for_seed(seed, mutant.world), bench).violations
-        }:
+        if mutant.violated_laws(seed, bench):
             return
     pytest.fail(f"{name} was not noticed within {len(mutant.seeds)} schedules")
 

@@ -8,9 +8,9 @@ from typing import Final
 
 import pytest
 
-from execution.simulation.fault_profiles import scenario_for_seed
 from execution.simulation.monitors.witness import Invariant
-from execution.simulation.run import SimulationDatabase, run_scenario
+from execution.simulation.report import world_name
+from execution.simulation.run import SimulationDatabase
 from tests.simulation.mutants import MUTANTS
 from tests.soak.keeping import Kept
 
@@ -29,7 +29,7 @@ class Noticed:
     @property
     def line(self) -> str:
         said = f"noticed after {self.schedules:>4} schedules: {self.law}" if self.law else "NOT NOTICED"
-        return f"{self.name:{WIDTH}s}  {MUTANTS[self.name].world:8s}  {self.cpu_s:6.1f} s of CPU  {said}"
+        return f"{self.name:{WIDTH}s}  {world_name(MUTANTS[self.name].world):17s}  {self.cpu_s:6.1f} s of CPU  {said}"
 
 
 def hunt(name: str) -> Noticed:
@@ -40,10 +40,7 @@ def hunt(name: str) -> Noticed:
         mutant.breaks(patch)
         bench, schedules = SimulationDatabase(), 0
         for schedules, seed in enumerate(mutant.seeds, start=1):  # noqa: B007  (told below)
-            broken = {
-                violation.law for violation in run_scenario(scenario_for_seed(seed, mutant.world), bench).violations
-            }
-            found = min(broken & mutant.laws, default=None)
+            found = min(mutant.violated_laws(seed, bench), default=None)
             if found is not None:
                 break
     return Noticed(name=name, law=found, schedules=schedules, cpu_s=time.process_time() - began)

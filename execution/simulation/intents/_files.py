@@ -105,7 +105,9 @@ class FileWorld(IntentWorld):
         return after[CURRENT].digest == before[CURRENT].digest
 
     def has_effect(self, arguments: Mapping[str, Any], step: str) -> bool:
-        return any((write.text, write.is_undo) == (arguments["text"], step != "call") for write in self.writes)
+        """A call has its effect until it is undone."""
+        own = [write for write in self.writes if write.text == arguments["text"]]
+        return bool(own) and own[-1].is_undo == (step != "call")
 
     def check(self, endings: Sequence[FinishedProposal]) -> Iterator[str]:
         """No call overwrites a person's edit that the approver did not see. `PlanSchedule` checks the rest."""

@@ -17,13 +17,11 @@ from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.catalog import Catalog, ToolServer
-from execution.core._groups import RESTORED, is_group, link_of
-from execution.core._restored_steps import STATE_CHANGED
+from execution.core._groups import RESTORED, is_group, link_of, progress_of
 from execution.core._undo import undoes
 from execution.core.command import Review, SagaState, parse_params
 from execution.core.events import canonical
-from execution.core.states import CommandKind, ReviewKind, State, Verdict
-from execution.engine.after_restore import mark_all_outcomes_unknown
+from execution.core.states import ApprovalState, CommandKind, ReviewKind, State, Verdict
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
@@ -56,7 +54,8 @@ class PlanSchedule(WatchedSchedule):
         self._event = self._rng.choice(_EVENTS)
         self._stop = ""
         """The freeze or revocation that is in force."""
-        self._lost_writes = False
+        self._is_restored = False
+        self._writes_at_consent: int | None = None
 
     async def _operate(self, store: Store) -> list[FinishedProposal]:
         tool = self._intent.tool
@@ -153,24 +152,12 @@ class PlanSchedule(WatchedSchedule):
             await store.transact(lambda conn: authority.lift(conn, scope))
 
     async def _restore_journal(self, store: Store) -> None:
-        backup, written = self._bench.backup(), len(self._world.writes)
-        files = dict(self._world.files)
+        backup = self._bench.backup()
         await asyncio.sleep(self._rng.random() * _IDLE_S * 3)
-        self._kill_rate = 0.0
-        await asyncio.sleep(1.5)  # until a worker that was just killed has been replaced
-        for process in self._processes:
-            self._loop.kill(process)
-        await self._until(lambda: not self._network.in_flight)
-        if self._world.files == files:
-            # Writes that were rolled back after the backup left no trace, so the plan may make them again.
-            del self._world.writes[written:]
-        self._lost_writes = len(self._world.writes) > written
-        self._bench.restore_backup(backup)
-        self._sagas = {}
-        self._sagas = self._bench.read(self._load_sagas)
-        await mark_all_outcomes_unknown(store, self._clock, self._ids, "restored")
-        self._start_worker()
-        self._start_worker()
+        await self._stop_workers()
+        self._load_backup(backup)
+        self._is_restored = True
+        await self._start_after_restore(store)
 
     async def _alter_newest_row(self, store: Store, plan_id: str) -> None:
         """Change the arguments of the call that was just admitted, or the order of the plan's calls."""
@@ -190,17 +177,32 @@ class PlanSchedule(WatchedSchedule):
         update = schema.COMMANDS.update().where(columns.command_id == saga.root.command_id).values(values)
         await store.transact(lambda conn: conn.execute(update).close())
 
+    async def _approve_if_pending(self, operations: Operations, saga: SagaState, after: str | None = None) -> None:
+        if is_group(saga.root) and any(each.state is ApprovalState.PENDING for each in saga.approvals):
+            self._note_consent()
+        await super()._approve_if_pending(operations, saga, after)
+
+    def _note_consent(self) -> None:
+        """Record that a person has let the plan run after the restore."""
+        if self._is_restored and self._writes_at_consent is None:
+            self._writes_at_consent = len(self._world.writes)
+
     def _choose_review_verdict(self, saga: SagaState, review: Review) -> Verdict:
+        """Rule on what stands in the folder. Nobody can see a call that was rolled back."""
         if review.cause == RESTORED:
-            return Verdict.ABANDON if self._lost_writes else Verdict.CONTINUE
-        if review.kind is ReviewKind.OUTCOME_UNKNOWN:
+            remaining = self._world.proposals[len(progress_of(saga).calls) :]
+            if any(self._world.has_effect(each, "call") for each in remaining):
+                return Verdict.ABANDON
+            self._note_consent()
+            verdict = Verdict.CONTINUE
+        elif review.kind is ReviewKind.OUTCOME_UNKNOWN:
             call = self._sagas[undoes(saga.root) or saga.root.command_id]
             step = saga.member(review.command_id).command_type.lower()
             found = self._world.has_effect(parse_params(call.root.params)["plan"]["arguments"], step)
-            if not found and self._lost_writes and review.cause == STATE_CHANGED:
-                return Verdict.ABANDON  # a lost rollback has changed the file, so `absent` is refused
-            return Verdict.PRESENT if found else Verdict.ABSENT
-        return Verdict.ABANDON if Verdict.ABANDON in review.verdicts else Verdict.CONTINUE
+            verdict = Verdict.PRESENT if found else Verdict.ABSENT
+        else:
+            return Verdict.ABANDON if Verdict.ABANDON in review.verdicts else Verdict.CONTINUE
+        return Verdict.ABANDON if self._is_restored and self._was_refused(review, verdict) else verdict
 
     def _check_attempt(self, saga: SagaState, before: Mapping[str, SagaState]) -> None:
         if saga.attempts[-1].request_digest:  # a restore adds attempts that send nothing
@@ -214,13 +216,25 @@ class PlanSchedule(WatchedSchedule):
         super()._on_send(ctx, digest)
 
     def _check_plan(self, plan: SagaState) -> None:
+        """Each write is the next call, or undoes the last one that stands.
+
+        No call follows an undo, except when a person has let the plan run again after a restore.
+        """
         texts = [each["text"] for each in self._world.proposals]
         effects = [(write.text, write.is_undo) for write in self._world.writes]
-        done = sum(not is_undo for _, is_undo in effects)
-        allowed = [*((text, False) for text in texts[:done]), *((text, True) for text in reversed(texts[:done]))]
-        self._check_invariant(Invariant.PLAN_IN_ORDER, effects == allowed[: len(effects)], f"the writes were {effects}")
+        standing, is_rolling_back, is_ordered = 0, False, True
+        for index, (text, is_undo) in enumerate(effects):
+            is_rolling_back = is_undo or (is_rolling_back and index != self._writes_at_consent)
+            position = texts.index(text) if text in texts else None
+            if is_undo:
+                standing -= 1
+                is_ordered &= position == standing
+            else:
+                is_ordered &= position == standing and not is_rolling_back
+                standing += 1
+        self._check_invariant(Invariant.PLAN_IN_ORDER, is_ordered, f"the writes were {effects}")
         if plan.root.state is not State.SUCCESS:
-            self._check_invariant(Invariant.PLAN_IS_TRUE, effects == allowed, f"the plan failed, but left {effects}")
+            self._check_invariant(Invariant.PLAN_IS_TRUE, standing == 0, f"the plan failed, but left {effects}")
         elif plan.root.ending == "completed":
-            is_true = len(effects) == done == len(texts)
+            is_true = standing == len(texts)
             self._check_invariant(Invariant.PLAN_IS_TRUE, is_true, f"the plan completed with only {effects}")

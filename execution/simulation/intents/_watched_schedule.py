@@ -3,22 +3,33 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from execution.admin.operations import OperationRefused, Operations
-from execution.core.command import SagaState
+from execution.core.command import Review, SagaState
+from execution.core.states import Verdict
 from execution.core.unit_of_work import CommitUnit
+from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.intents.schedule import IntentSchedule
 from execution.simulation.intents.world import IntentWorld
 from execution.simulation.loop import SimulatedProcess
-from execution.store import registry
+from execution.store import registry, schema
 from execution.store.connection import Connection
+from execution.store.rows import COMMAND
+from execution.store.statements import CompiledQuery
+from execution.store.writer import Store
 
-_COMMANDS_MAX: Final = 100
+_COLUMNS: Final = schema.COMMANDS.c
+_NEWEST_ROOTS: Final = CompiledQuery(
+    schema.COMMANDS.select().where(registry.ROOTS).order_by(_COLUMNS.created_at_ms.desc(), _COLUMNS.command_id.desc())
+)
+"""Compiled once, because it runs after every commit."""
 _RECHECK_S: Final = 5.0
+_RULINGS_MAX: Final = 3
 
 
 class WatchedSchedule(IntentSchedule):
@@ -28,6 +39,7 @@ class WatchedSchedule(IntentSchedule):
         super().__init__(bench, world, seed)
         self._sagas: dict[str, SagaState] = {}
         self._committed = asyncio.Event()
+        self._rulings = Counter[tuple[str, Verdict]]()
 
     def written(self, process: SimulatedProcess, units: Sequence[CommitUnit]) -> None:
         """Find new attempts in the journal, because `units` lacks those that were committed with a guard."""
@@ -41,7 +53,7 @@ class WatchedSchedule(IntentSchedule):
                 self._check_attempt(saga, before)
 
     def _load_sagas(self, conn: Connection) -> dict[str, SagaState]:
-        roots, _ = registry.page_of_roots(conn, registry.RootFilter(), limit=_COMMANDS_MAX)
+        roots = [COMMAND.load(row) for row in _NEWEST_ROOTS.rows(conn)]
         unchanged = {saga.root.command_id: saga for saga in self._sagas.values() if saga.root in roots}
         return {
             root.command_id: unchanged.get(root.command_id) or registry.load_saga(conn, root.command_id)
@@ -54,6 +66,30 @@ class WatchedSchedule(IntentSchedule):
             self._committed.clear()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._committed.wait(), _RECHECK_S)
+
+    async def _stop_workers(self) -> None:
+        """Kill every worker, and wait for the requests that are still in transit."""
+        self._kill_rate = 0.0
+        await asyncio.sleep(1.5)  # until a worker that was just killed has been replaced
+        for process in self._processes:
+            self._loop.kill(process)
+        await self._until(lambda: not self._network.in_flight)
+
+    def _load_backup(self, backup: bytes) -> None:
+        self._bench.restore_backup(backup)
+        self._sagas = {}
+        self._sagas = self._bench.read(self._load_sagas)
+        self._rulings.clear()
+
+    async def _start_after_restore(self, store: Store) -> None:
+        await mark_all_outcomes_unknown(store, self._clock, self._ids, "restored")
+        self._start_worker()
+        self._start_worker()
+
+    def _was_refused(self, review: Review, verdict: Verdict) -> bool:
+        """Count a ruling, and return whether it was given so often that a lost lookup cannot explain its refusal."""
+        self._rulings[review.review_id, verdict] += 1
+        return self._rulings[review.review_id, verdict] > _RULINGS_MAX
 
     def _check_attempt(self, saga: SagaState, before: Mapping[str, SagaState]) -> None:
         """Check the invariants of a saga that has just committed an attempt."""

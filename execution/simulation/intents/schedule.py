@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+from abc import abstractmethod
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -19,7 +20,7 @@ from execution.admission.intake import Intake
 from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.api.compiler import compile_intent
-from execution.catalog import Catalog, Place
+from execution.catalog import Catalog, CatalogEntry, Place
 from execution.core._attachments import unsealed_plan
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, CommandKind, Phase, ReviewKind, Verdict
@@ -69,8 +70,7 @@ class IntentSchedule:
         self._loop, self._ids = VirtualLoop(rng), SeededIds(rng)
         self._clock = VirtualClock(self._loop, VirtualWallClock(), self._loop.world)
         self._network = FaultyNetwork(self._loop, rng, self._on_send)
-        places = {_SIM: Place(settings=self._world.settings)}
-        self._intent = compile_intent(self._world.intent, places, hooks=self._network)
+        self._intent = self._compile_intent()
         self._catalog = Catalog([self._intent])
         self._kill_rate = rng.choice((0.0, 0.01, 0.03))
         self._disk = DiskFaultRates(slow=rng.choice((0.0, 0.05)), lost=rng.choice((0.0, 0.01)))
@@ -82,6 +82,12 @@ class IntentSchedule:
         self._checked = Counter[Invariant]()
         self._violations: list[Violation] = []
         self._commits = self._kills = 0
+
+    def _compile_intent(self) -> CatalogEntry:
+        return compile_intent(self._world.intent, {_SIM: Place(settings=self._world.settings)}, hooks=self._network)
+
+    def _new_clients(self) -> dict[str, Clients]:
+        return {self._intent.name: Clients()}
 
     def run(self) -> ScheduleResult:
         """Run until every command has ended and no request is in transit, then check the invariants."""
@@ -142,23 +148,25 @@ class IntentSchedule:
 
     def _start_worker(self) -> None:
         process = self._loop.process(f"worker-{len(self._workers)}")
-        store = self._new_store_for_process(process, self._disk)
-        worker = Worker(
+        worker = self._new_worker(process.name, self._new_store_for_process(process, self._disk))
+        self._processes.append(process)
+        self._workers.append(self._loop.spawn(process, worker.run(asyncio.Event())))
+
+    def _new_worker(self, name: str, store: Store) -> Worker:
+        return Worker(
             store=store,
             catalog=self._catalog,
-            ports=Ports(artifacts=_EmptyArtifacts(), intents={self._intent.name: Clients()}),
+            ports=Ports(artifacts=_EmptyArtifacts(), intents=self._new_clients()),
             clock=self._clock,
             ids=self._ids,
             chance=SeededJitter(self._rng),
             settings=DEFAULT_SETTINGS,
-            owner=process.name,
+            owner=name,
             installation=_SIM,
             incarnation=_SIM,
             approvers=_OPERATORS,
             operators=_OPERATORS,
         )
-        self._processes.append(process)
-        self._workers.append(self._loop.spawn(process, worker.run(asyncio.Event())))
 
     def boundary(self, process: SimulatedProcess, side: CommitSide) -> None:
         """Sometimes kill the worker just before or after a commit."""
@@ -245,3 +253,12 @@ class IntentSchedule:
         await operations.request_ruling(
             act.act_id, verdict=verdict, operator=_OPERATOR, reason=_SIM, at_ms=now_ms, signature=act.signature
         )
+
+
+class ScheduledWorld(IntentWorld):
+    """A world that brings its own schedule, because that needs code from outside the engine."""
+
+    @classmethod
+    @abstractmethod
+    def schedule(cls, bench: SimulationDatabase, seed: int) -> IntentSchedule:
+        """Return the schedule of one seed."""
