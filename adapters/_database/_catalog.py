@@ -5,17 +5,19 @@ from __future__ import annotations
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final, Literal
 
 from adapters._database._statement import Action
 from adapters._database.connection_session import Session
-from adapters._database.settings import quoted
+from adapters._database.secret_names import is_unreviewed_secret
+from adapters._database.settings import Settings, quoted
 
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
 SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
+_DOCUMENT_TYPES: Final = ("json", "jsonb", "bytea", "uuid", "text[]", "character varying[]", "BLOB")
 _CLOCK: Final = (
     r"(?:(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone)\b"
     r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"
@@ -43,6 +45,8 @@ class Column:
         is_serial: The database numbers it.
         denied: Which of `insert` and `update` the writer may not do to it.
         closed_schemas: The schemas of its type on which the writer has no USAGE.
+        is_masked: It is left out, but approvers see its values.
+        is_unreviewed: It looks secret and setup has not seen it, so its stored values are shown to nobody.
     """
 
     name: str
@@ -56,6 +60,8 @@ class Column:
     is_serial: bool
     denied: Collection[str] = ()
     closed_schemas: Collection[str] = ()
+    is_masked: bool = False
+    is_unreviewed: bool = False
 
 
 @dataclass(frozen=True)
@@ -242,6 +248,18 @@ class Table:
         }
 
 
+def _with_privacy(table: Table, settings: Settings) -> Table:
+    """Return the table with `is_masked` and `is_unreviewed` set in its columns."""
+    types = {name: column.base for name, column in table.columns.items()}
+    columns = {}
+    for name, column in table.columns.items():
+        place = (table.schema, table.name, name)
+        can_be_secret = not column.is_hidden and (column.is_text or column.base in _DOCUMENT_TYPES)
+        is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
+        columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
+    return replace(table, columns=columns)
+
+
 class Catalog(ABC):
     """Loads tables on first use. It lives for one preview or write, so a changed schema is noticed.
 
@@ -260,7 +278,7 @@ class Catalog(ABC):
     async def table(self, session: Session, name: Name) -> Table:
         """Return a table by its exact schema and name. Raises Rejected if it does not exist."""
         if name not in self._tables:
-            self._tables[name] = await self._load(session, name)
+            self._tables[name] = _with_privacy(await self._load(session, name), session.settings)
         return self._tables[name]
 
     @abstractmethod

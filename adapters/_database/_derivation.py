@@ -17,6 +17,7 @@ from adapters._database._rows import LEFT_OUT, Identifier, Row, RowChange, Unkno
 from adapters._database._screening import Screened, require_assignable, writable_column
 from adapters._database._statement import Assignment, OnConflict, parse
 from adapters._database._statement_text import Fragment
+from adapters._database.reads_screening import require_screened
 from adapters._database.settings import quoted
 from execution.api.model import Rejected
 
@@ -89,6 +90,8 @@ class Derivation(ABC):
     async def probe(self, body: str) -> int:
         """Compile a SELECT of the statement's expressions, and return its number of columns."""
         try:
+            if not self.source.locks:  # the preview has done it for the writer
+                await require_screened(self.source.session, self.query(body))
             return len((await self.source.session.run(f"{self.query(body)} LIMIT 0")).columns)
         except Rejected as error:
             if error.code != "permission_denied" and "is prohibited" not in error.message:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os.path
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
-from adapters._database._catalog import Table, Trigger
+from adapters._database._catalog import Column, Table, Trigger
 from adapters._database._dialect import Dialect
-from adapters._database._rows import Row, RowChange, Unknown, Value, pick
+from adapters._database._rows import LEFT_OUT, Row, RowChange, Unknown, Value, pick
 from adapters._database._statement import Action
 from execution.api._connector import Fact
 from execution.core._changes import Change, ChangeAction
@@ -31,6 +32,8 @@ def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: in
         return None
     if isinstance(value, Unknown):
         text: object = f"<known only at the write: {value.description}>"
+    elif table.columns[name].is_unreviewed:
+        text = "<left out>"
     else:
         text = dialect.show(value, table.columns[name])
     if not isinstance(text, str) or len(text) <= chars_max:
@@ -105,6 +108,7 @@ def entry(dialect: Dialect, change: RowChange, irreversible: str, *, is_proposal
 
     A proposal's values for left-out columns come from the agent's own text, so they are shown.
     """
+    change = _for_approver(change)
     table = change.table
     is_update = change.action == "update"
     names = [name for name in table.visible if name in change.written or not (is_update and table.visible_key)]
@@ -139,6 +143,20 @@ def entry(dialect: Dialect, change: RowChange, irreversible: str, *, is_proposal
         caution="; ".join(cautions),
         irreversible=irreversible,
     )
+
+
+def _for_approver(change: RowChange) -> RowChange:
+    """Return a change for the page. Masked columns whose values it has are shown, and unreviewed ones are left out."""
+    rows = [row for row in (change.before, change.after) if row is not None]
+    columns: dict[str, Column] = {}
+    for name, column in change.table.columns.items():
+        if column.is_masked and all(row.get(name, LEFT_OUT) is not LEFT_OUT for row in rows):
+            columns[name] = replace(column, is_hidden=False)
+        elif column.is_unreviewed:
+            columns[name] = replace(column, is_hidden=True, is_unreviewed=False)
+    if not columns:
+        return change
+    return replace(change, table=replace(change.table, columns={**change.table.columns, **columns}))
 
 
 def _first_difference(change: RowChange, name: str) -> int:

@@ -19,6 +19,7 @@ from adapters._database._rows import Overlay
 from adapters._database._screening import screen
 from adapters._database.announcements import announce
 from adapters._database.connection import Database
+from adapters._database.masks_page import Unmasked, unmask
 from adapters._database.write_checks import WriteChecks
 from adapters._database.write_policies import naming_failed_policies
 from execution.api._connector import Fact, Preview
@@ -47,6 +48,7 @@ class Forecast:
     dialect: Dialect
     effects: Sequence[Effect]
     obstacles: Sequence[dict[Table, str]]
+    unmasked: Unmasked
 
     @property
     def is_reversible(self) -> bool:
@@ -68,7 +70,7 @@ class Forecast:
         triggers = sorted((table.root, each.name, each.code) for each, table in self.triggers.items())
         # Approvals of release 0.4.0 cover this value, in which a suspected deletion counts as an obstacle.
         has_no_obstacle = self.is_reversible and not any(map(suspected_deletions, self.effects))
-        return hashlib.sha256(ascii((effects, triggers, has_no_obstacle)).encode()).hexdigest()
+        return hashlib.sha256((ascii((effects, triggers, has_no_obstacle)) + self.unmasked.digest).encode()).hexdigest()
 
 
 def timeout_s(database: Database) -> float:
@@ -90,6 +92,7 @@ def numbered(index: int, count: int) -> Iterator[None]:
 async def forecast(database: Database, statements: Sequence[Requested], overlay: Overlay) -> Forecast:
     """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
     catalog = await open_catalog(database)
+    earlier = overlay.copy()
     effects = []
     found = []
     async with database.reading(timeout_s(database)) as session:
@@ -107,7 +110,7 @@ async def forecast(database: Database, statements: Sequence[Requested], overlay:
                     require_no_blockers(source, effect.cascade)
                     await require_valid_rows(source, effect.changes)
                 effects.append(effect)
-    return Forecast(catalog, source.dialect, effects, found)
+    return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier))
 
 
 def describe(found: Forecast, *, is_provisional: bool) -> Preview:
@@ -116,7 +119,7 @@ def describe(found: Forecast, *, is_provisional: bool) -> Preview:
     warnings = []
     notes = _page.trigger_notes(found.triggers)
     sizes = [len(effect.changes) for effect in found.effects]
-    for index, (effect, irreversible) in enumerate(zip(found.effects, found.obstacles, strict=True)):
+    for index, (effect, irreversible) in enumerate(zip(found.unmasked.effects, found.obstacles, strict=True)):
         share = _page.ENTRIES_MAX // len(sizes) if sum(sizes) > _page.ENTRIES_MAX else _page.ENTRIES_MAX
         changes += _entries(found.dialect, effect, irreversible, share)
         warnings += _warnings(effect, f"Statement {index + 1}" if len(sizes) > 1 else "The statement")

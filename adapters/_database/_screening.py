@@ -12,6 +12,7 @@ from adapters._database._row_source import RowSource
 from adapters._database._statement import Malformed, Statement, parse
 from adapters._database._statement_text import Fragment
 from adapters._database.application_functions import objection
+from adapters._database.masks import refuse_pseudonyms
 from adapters._database.routine_code import references
 from execution.api.model import Rejected
 
@@ -40,6 +41,7 @@ async def screen(source: RowSource, sql: str) -> Screened:
     except Malformed:
         await _compile(source, sql)
         raise
+    refuse_pseudonyms(source.session.settings, statement.sql)
     resolved = await source.catalog.resolve(source.session, statement.text.qualified_names())
     mentioned = {given: await source.table(name) for given, name in resolved.items()}
     table = mentioned.get((statement.schema, statement.table))

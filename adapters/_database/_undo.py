@@ -16,6 +16,7 @@ from adapters._database._saved_rows import CHANGED_SINCE, Saved, load
 from adapters._database._write_errors import without_hidden_values
 from adapters._database.connection import Database
 from adapters._database.connection_session import Session
+from adapters._database.masks_page import page_salt
 from adapters._database.reversal import plan_reversal
 from adapters._database.side_effects import attribution, leftovers, report
 from adapters._database.side_effects.attribution import Attribution
@@ -40,6 +41,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
         source = RowSource(session, catalog, overlay, sees_hidden=True)
         saved = await _load(source, original)
         reversal = await plan_reversal(source, saved, Attribution(original, planned_steps))
+        salt = await page_salt(session, reversal.changes)
     effects = saved.side_effects or ()
     call.planned["undone"] = overlay
     call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
@@ -49,7 +51,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
     notes = (*_page.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
     return Preview(
         ChangeList(tuple(entries), not triggers, notes),
-        state=original.key,  # the marker fixes the rows and their values
+        state=original.key + salt,  # the marker fixes the rows and their values
         facts=_page.facts(
             {(change.table.label, change.action) for change in changes},
             {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},

@@ -19,7 +19,12 @@ def announce(dialect: Dialect, effect: Effect) -> None:
 
 def _announce_left_out_columns(effect: Effect) -> None:
     table = effect.table
-    if names := [name for name in table.hidden if name in (*effect.written, *effect.updated)]:
+    withheld = (name for name, column in table.columns.items() if column.is_hidden or column.is_unreviewed)
+    assigned = [name for name in withheld if name in (*effect.written, *effect.updated)]
+    if names := [name for name in assigned if table.columns[name].is_masked]:
+        listed = ", ".join(f"{table.label}.{name}" for name in names)
+        effect.warnings.append(f"This sets {listed}, which is masked. The agent has not seen the old value.")
+    if names := [name for name in assigned if not table.columns[name].is_masked]:
         listed = ", ".join(f"{table.label}.{name}" for name in names)
         effect.warnings.append(
             f"This sets {listed}, which agents cannot read. The agent chose the new value, and no old value is shown."

@@ -59,6 +59,13 @@ def mask_removal(settings: Settings) -> list[str]:
     return [f"DROP FUNCTION IF EXISTS {function_name(settings)}"]
 
 
+def refuse_pseudonyms(settings: Settings, sql: str) -> None:
+    """Raises Rejected if a write has a pseudonym, which it would store or compare as if it were the value."""
+    if settings.mask and PSEUDONYM.search(sql.lower()):
+        advice = "Find the rows' keys with the query tool and use those. Ask the user for a value that you must store."
+        raise Rejected("left_out", f"A pseudonym is not the real value, so a write cannot use it. {advice}")
+
+
 async def with_pseudonyms(session: Session, sql: str) -> MaskedQuery | None:
     """Return None if the query names no table with a masked column."""
     if not session.settings.mask:

@@ -9,9 +9,10 @@ from adapters._database.masks import PSEUDONYM
 from adapters._database.settings import Settings
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
-from tests.connectors import connector_home
+from tests.connectors import call, connected, connector_home
 from tests.database.test_reads import query, refusal, schema
-from tests.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
+from tests.database.wrapping import change, doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
+from tests.database.writing import Writer, dump
 
 SHOP = """
 CREATE TABLE customer (id integer PRIMARY KEY, name text, email text UNIQUE, phone text, password text);
@@ -90,3 +91,66 @@ async def test_doctor_notices_a_renamed_masked_column_and_unwrap_removes_the_mas
     assert phone == "1"
     await unwrap(desk, db)
     assert traces(db) == []
+
+
+async def test_the_approver_sees_the_values_and_the_agent_never_does(db, desk):
+    db.sql(SHOP)
+    await wrapped(desk, db, "--mask", "email")
+    before = dump(db)
+    told = []
+    async with connected(desk) as agent:
+        for sql in (
+            "UPDATE customer SET email = 'new@example.com' WHERE id = 1",
+            "UPDATE customer SET name = 'Anna' WHERE id = 1",
+            "DELETE FROM customer WHERE id = 1",
+        ):
+            told.append(await agent.send("propose_shop_sql", {"arguments": change(sql), "preview": True}))
+            waiting = await agent.propose("shop_sql", change(sql))
+            assert "ann@real.example" in await agent.page(waiting), sql
+            asked = {"command_id": waiting["command_id"], "detail": "detailed"}
+            told += [waiting, await agent.send("query_command_status", asked)]
+            done = await agent.approve(waiting)
+            assert done["state"] == "SUCCESS"
+            assert dump(db) != before
+            undo = await agent.propose_undo(done)
+            assert "ann@real.example" in await agent.page(undo), sql
+            told += [done, undo, await agent.approve(undo), await agent.send("query_command_status", asked)]
+            assert dump(db) == before
+        calls = [call("shop_sql", **change(f"DELETE FROM signup WHERE id = {key}")) for key in (1, 3)]
+        plan = await agent.plan(*calls)
+        assert "eve@real.example" in await agent.page(plan)
+        told += [plan, await agent.approve(plan), await agent.send("query_command_status", {"detail": "detailed"})]
+    assert db.sql("SELECT id FROM signup") == [(2,)]
+    assert "real.example" not in str(told)
+
+
+async def test_a_write_can_neither_test_nor_copy_a_masked_value(db, desk):
+    db.sql(SHOP)
+    await wrapped(desk, db, "--mask", "email")
+    shop = Writer(db)
+    shop.client = client_of(desk, db)
+    ((pseudonym,),) = (await query(shop.client, "SELECT email FROM customer WHERE id = 1"))["rows"]
+    for sql in (
+        "UPDATE customer SET name = email WHERE id = 1",
+        "DELETE FROM signup WHERE email LIKE 'e%'",
+        f"UPDATE customer SET email = '{pseudonym}' WHERE id = 2",
+    ):
+        assert (await shop.refused(shop.propose(sql))).code == "left_out", sql
+    proposed = await shop.propose(
+        "INSERT INTO signup VALUES (4, 'a')",
+        "UPDATE signup SET email = 'b' WHERE id = 4",
+        "UPDATE signup SET email = NULL WHERE id = 3",
+    )
+    assert [(before, after["email"]) for _, _, before, after in proposed.shown] == [
+        (None, "a"),
+        ({"email": "a"}, "b"),
+        ({"email": "eve@real.example"}, None),
+    ]
+    renamed = "UPDATE customer SET name = 'Anna' WHERE id = 1"
+    state = (await shop.propose(renamed)).preview.state
+    db.sql(f"UPDATE {shop.client.settings.marker} SET summary = 'another key'")
+    assert (await shop.propose(renamed)).preview.state != state, "the signed digest must depend on the masks' key"
+    proposed = await shop.propose("UPDATE signup SET email = NULL WHERE id = 3")
+    db.sql("UPDATE signup SET email = 'moved@real.example' WHERE id = 3")
+    error = await shop.refused(proposed.apply())
+    assert (error.code, "real.example" in error.message) == ("current_value_changed", False)

@@ -11,6 +11,7 @@ from adapters._database.setup_copies import postgresql_data_flow, sqlite_data_fl
 from adapters._database.setup_leave_out import with_leave_out
 from adapters._database.setup_survey import postgresql_relations, sqlite_relations
 from tests.database.test_reads import query, refusal
+from tests.database.writing import Writer
 
 SECRET = """
 api_keys.key authtoken_token.key otp_totp_totpdevice.key user_second_factors.data organizations.hmac_key
@@ -138,3 +139,17 @@ async def test_a_left_out_column_stays_out_under_a_harmless_name(db):
     db.sql("ALTER TABLE people RENAME TO users; ALTER TABLE users RENAME ssn TO number")
     await refusal(client, "SELECT number FROM users")
     assert (await query(client, "SELECT id FROM orders"))["rows"] == []
+
+
+async def test_a_write_neither_uses_nor_shows_a_secret_column_that_setup_has_not_seen(db):
+    shop = Writer(db, "CREATE TABLE orders (id integer PRIMARY KEY, note text); INSERT INTO orders VALUES (1, 'a')")
+    db.sql("ALTER TABLE orders ADD api_key text DEFAULT 'hidden-value'")
+    for sql in ("UPDATE orders SET note = api_key", "DELETE FROM orders WHERE CAST(api_key AS integer) = 0"):
+        error = await shop.refused(shop.propose(sql))
+        assert (error.code, "hidden-value" in error.message) == ("left_out", False)
+    for sql in ("DELETE FROM orders", "INSERT INTO orders (id) VALUES (2)"):
+        done = await shop.round_trip(sql)
+        assert "hidden-value" not in f"{done.shown} {done.result.output}"
+    cleared = await shop.propose("UPDATE orders SET api_key = 'new'")
+    assert cleared.shown[0][2:] == ({"api_key": "<left out>"}, {"api_key": "new"})
+    assert "orders.api_key" in cleared.preview.warning
