@@ -47,6 +47,7 @@ def test_the_context_is_copied_and_only_a_private_file_has_the_token(desk, clust
     saved = section(desk)
     assert (saved["server"], saved["namespaces"], saved["cluster_wide"]) == (cluster.server, [namespace], False)
     assert saved["mask_credentials"] is True
+    assert saved["wait_ready_s"] == 300
     holders = [file for file in desk.home.rglob("*") if file.is_file() and limited_token.encode() in file.read_bytes()]
     assert holders == [desk.home / saved["credential_file"]]
     assert stat.S_IMODE(holders[0].stat().st_mode) == 0o600
