@@ -25,7 +25,7 @@ from adapters._database.setup_masks import mask_statements, privacy_notes
 from adapters._database.setup_needs import Needs
 from adapters._database.setup_replication import PUBLICATIONS, replication_warning
 from adapters._database.setup_row_security import SECURED_TABLES, RowSecurity, with_row_choices
-from adapters._database.setup_survey import Relation, definer_functions, postgresql_relations, sqlite_relations
+from adapters._database.setup_survey import Relation, postgresql_relations, sqlite_relations
 from adapters._database.setup_url import SetupError, stored_url
 from execution.api.model import Secret
 
@@ -191,7 +191,9 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
     grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
     statements += [*grants, *policies, *mask_statements(settings, request.saved, flow.types)]
     notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations)
-    notes += privacy_notes(settings, flow.types) + access_notes + login_notes
+    usable = _usable(settings, offered)
+    notes += privacy_notes(settings, {name: flow.types[name] for name in flow.types if name in usable})
+    notes += access_notes + login_notes
     return Plan(
         settings,
         [*logins, *statements],
@@ -261,7 +263,7 @@ def _planned_access(
     owner: psycopg.Connection[Any], settings: Settings, offered: Sequence[Relation], request: Request
 ) -> tuple[list[str], list[str], list[str], bool]:
     """Return the grants beyond the tables, the policies, notes on both, and whether row security needs a choice."""
-    tables = {(each.schema, each.name) for each in _shown(settings, offered) if each.is_grantable}
+    tables = _usable(settings, offered)
     is_administrator = request.is_for_administrator
     with psycopg.RawCursor(owner) as cursor:
         ((dependencies,),) = cursor.execute(DEPENDENCIES, [settings.reader, settings.writer]).fetchall()
@@ -271,7 +273,7 @@ def _planned_access(
     needs = Needs(Dependencies(dependencies), settings, tables, is_granting=is_own, is_administrator=is_administrator)
     rows = RowSecurity(secured, settings, tables, needs.trigger_tables(), is_administrator=is_administrator)
     notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas())
-    if functions := definer_functions(owner, "public" if is_own else settings.reader) + needs.reader_definers():
+    if functions := needs.reader_definers():
         notes.append(
             f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
             "Revoke EXECUTE on any that returns secrets or acts outside the database."
@@ -355,12 +357,16 @@ def _shown(settings: Settings, relations: Sequence[Relation]) -> list[Relation]:
     return [each for each in relations if each.is_offered and not settings.hides(each.schema, each.name)]
 
 
+def _usable(settings: Settings, relations: Sequence[Relation]) -> set[tuple[str, str]]:
+    return {(each.schema, each.name) for each in _shown(settings, relations) if each.is_grantable}
+
+
 def _require_tables(
     owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation], offered: Sequence[Relation]
 ) -> None:
     """Raise SetupError with the missing grants if there are tables, but agents would get none of them."""
     shown = _shown(settings, relations)
-    if not shown or any(each.is_grantable for each in _shown(settings, offered)):
+    if not shown or _usable(settings, offered):
         return
     if setup_sql.has_own_logins(settings):
         membership = setup_logins.membership_advice(owner, [each.label for each in shown])

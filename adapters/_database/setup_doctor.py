@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+from typing import Final
+
 from adapters._database import setup_check
 from adapters._database.connection import Database
 from adapters._database.connection_session import Session
@@ -13,14 +16,20 @@ from adapters._database.setup_replication import PUBLICATIONS, how_to_confirm, r
 from adapters._database.setup_row_security import SECURED_TABLES, RowSecurity
 from execution.api.model import Rejected
 
+_TIMEOUT_S: Final = 10.0
+
 
 async def check(client: Database) -> list[Rejected]:
     """Raise Rejected or Unavailable if the database cannot be used, and otherwise return the warnings."""
     await setup_check.check(client)
     if client.settings.is_sqlite:
         return await privacy_warnings(client)
-    async with client.reading() as session:
-        warnings = await _warnings(session)
+    try:
+        async with client.reading(_TIMEOUT_S) as session:
+            warnings = await _warnings(session)
+    except Rejected as error:  # a huge or restricted catalog does not make the database unusable
+        message = f"Privileges, policies and publications were not checked: {error.message}"
+        warnings = [Rejected("check_incomplete", message)]
     return warnings + await privacy_warnings(client)
 
 
@@ -35,11 +44,12 @@ async def _warnings(session: Session) -> list[Rejected]:
         and found.schemas[item.schema].privileges["reader"]
         and not item.is_of_extension
     }
+    needs = await asyncio.to_thread(Needs, found, settings, tables, is_granting=False)
     secured = (await session.run(SECURED_TABLES, [settings.reader, settings.marker_schema])).rows[0][0]
     replication = replication_warning(settings, (name for (name,) in (await session.run(PUBLICATIONS)).rows))
     warnings = {
         "marker_published": [f"{replication} {how_to_confirm(settings)}"] if replication else [],
-        "privileges_missing": Needs(found, settings, tables, is_granting=False).problems(),
+        "privileges_missing": needs.problems(),
         "rows_hidden": RowSecurity(secured, settings, tables).problems(),
         "reachable_by_reads": exposure_warnings((await session.run(EXPOSURES, [settings.reader])).rows),
     }

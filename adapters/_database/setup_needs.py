@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from adapters._database.settings import Settings, quoted
@@ -25,7 +25,6 @@ class _Use:
     Attributes:
         is_certain: A statement names it. Other uses are guesses, which are granted if possible and never reported.
         is_by_name: PostgreSQL looks up the name when it runs, which needs USAGE on the schema.
-        origin: The table whose reads or changes lead here.
     """
 
     item: Item
@@ -33,7 +32,6 @@ class _Use:
     privilege: str
     is_certain: bool
     is_by_name: bool
-    origin: Item = field(compare=False)
 
 
 class Needs:
@@ -62,10 +60,11 @@ class Needs:
         self._schemas_with_definers = {
             item.schema for item in found.items if item.is_definer and item.privileges["public"] and not item.is_trigger
         }
-        granted = {*self._tables, *(found.schemas[table.schema] for table in self._tables)} if is_granting else set()
+        self._causes = self._all_uses()
+        granted = self._granted_with_tables()
         self._uses = [
             use
-            for use in self._all_uses()
+            for use in self._causes
             if use.privilege not in ("", _FIRES, *use.item.privileges["public"]) and use.item not in granted
         ]
 
@@ -79,9 +78,13 @@ class Needs:
         return {item.schema for item in (*self._tables, *opened)}
 
     def reader_definers(self) -> list[str]:
-        """Return the SECURITY DEFINER functions that the reader is about to get for policies."""
-        items = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
-        return sorted({f"{item.schema}.{item.name}" for item in items if item.is_definer})
+        """Return the SECURITY DEFINER functions that the reader can call, or is about to get for policies."""
+        held = (item for item in self._found.items if item.privileges["reader"] and not item.is_trigger)
+        granted = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
+        definers = (item for item in (*held, *granted) if item.is_definer)
+        return sorted(
+            {f"{item.schema}.{item.name}" for item in definers if item.schema != self._settings.marker_schema}
+        )
 
     def trigger_tables(self) -> set[tuple[str, str]]:
         """Return the other tables that the writer may need."""
@@ -97,15 +100,19 @@ class Needs:
         ]
         problems = []
         if grantable := [use for use in missing if self._is_allowed(use)]:
+            users = self._users_of(grantable)
+            triggers = _labels(item for item in users if item.is_trigger)
+            advice = f"Make {triggers} SECURITY DEFINER, or have" if triggers else "Have"
             problems.append(
-                f"Reading or changing {_origins(grantable)} can fail, because Remit's logins lack privileges that "
-                "triggers, defaults, policies or column types need. Make the calling function SECURITY DEFINER, or "
-                f"have the objects' owner run: {' '.join(f'{each};' for each in self._statements(grantable))}"
+                f"Reading or changing {_labels(item for item in users if item.kind == 'TABLE')} can fail, because "
+                f"Remit's logins lack privileges that triggers, defaults, policies or column types need. {advice} the "
+                f"objects' owner run: {' '.join(f'{each};' for each in self._statements(grantable))}"
             )
         if withheld := [use for use in missing if not self._is_allowed(use)]:
-            needed = name_list(dict.fromkeys(use.item.sql for use in withheld))
+            tables = _labels(item for item in self._users_of(withheld) if item.kind == "TABLE")
+            needed = _labels(use.item for use in withheld)
             problems.append(
-                f"Reading {_origins(withheld)} fails, because its policies read {needed}, which agents cannot read. "
+                f"Reading {tables} fails, because its policies read {needed}, which agents cannot read. "
                 "Add --all-rows, or --include that table."
             )
         return problems
@@ -136,21 +143,47 @@ class Needs:
             for (kind, name, login), granted in sorted(privileges.items())
         ]
 
-    def _all_uses(self) -> list[_Use]:
-        waiting: deque[_Use] = deque()
+    def _granted_with_tables(self) -> set[Item]:
+        """Return the tables, their schemas and the sequences there, if setup grants those anyway."""
+        if not self._is_granting:
+            return set()
+        schemas = {table.schema for table in self._tables}
+        sequences = (
+            item
+            for item in self._found.items
+            if item.kind == "SEQUENCE" and item.schema in schemas and not item.is_of_extension
+            if item.grantable or self._is_administrator
+        )
+        return {*self._tables, *sequences, *(self._found.schemas[name] for name in schemas)}
+
+    def _all_uses(self) -> dict[_Use, list[_Use]]:
+        """Return every use that the tables lead to, with the uses that directly cause it."""
+        causes: dict[_Use, list[_Use]] = {}
         for table in self._tables:
-            waiting.append(_Use(table, "reader", "SELECT", is_certain=True, is_by_name=True, origin=table))
-            privileges = ("SELECT", *_WRITES) if self._is_granting else table.privileges["writer"]
-            waiting += (
-                _Use(table, "writer", each, is_certain=True, is_by_name=True, origin=table) for each in privileges
-            )
-        seen: dict[_Use, None] = {}
+            causes[_Use(table, "reader", "SELECT", is_certain=True, is_by_name=True)] = []
+            for privilege in ("SELECT", *_WRITES) if self._is_granting else table.privileges["writer"]:
+                causes[_Use(table, "writer", privilege, is_certain=True, is_by_name=True)] = []
+        waiting = deque(causes)
         while waiting:
-            use = waiting.popleft()
-            if use not in seen:
-                seen[use] = None
-                waiting += self._next_uses(use)
-        return list(seen)
+            cause = waiting.popleft()
+            for use in self._next_uses(cause):
+                if use not in causes:
+                    waiting.append(use)
+                causes.setdefault(use, []).append(cause)
+        return causes
+
+    def _users_of(self, uses: Collection[_Use]) -> set[Item]:
+        """Return the nearest tables that lead to these uses, and the functions on the way."""
+        tables = set(self._tables)
+        seen = set(uses)
+        waiting = deque(uses)
+        while waiting:
+            for cause in self._causes[waiting.popleft()]:
+                if cause not in seen:
+                    seen.add(cause)
+                    if cause.item not in tables:
+                        waiting.append(cause)
+        return {use.item for use in seen if use.item in tables or use.item.kind == "ROUTINE"}
 
     def _next_uses(self, use: _Use) -> Iterator[_Use]:
         item = use.item
@@ -226,5 +259,5 @@ def _guessed_writes(use: _Use, table: Item) -> Iterator[_Use]:
         yield replace(use, item=table, privilege=privilege, is_certain=False, is_by_name=True)
 
 
-def _origins(uses: Iterable[_Use]) -> str:
-    return name_list(dict.fromkeys(f"{use.origin.schema}.{use.origin.name}" for use in uses))
+def _labels(items: Iterable[Item]) -> str:
+    return name_list(sorted({f"{item.schema}.{item.name}" for item in items}))

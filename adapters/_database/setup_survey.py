@@ -32,11 +32,6 @@ SELECT n.nspname, c.relname, c.relkind = 'S', c.relrowsecurity,
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND {USER_SCHEMAS} ORDER BY 1, 2
 """  # noqa: S608 - only a constant is inserted
-_DEFINER_FUNCTIONS: Final = f"""
-SELECT DISTINCT n.nspname || '.' || p.proname FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
-WHERE p.prosecdef AND p.prokind = 'f' AND p.prorettype NOT IN ('trigger'::regtype, 'event_trigger'::regtype)
-  AND {USER_SCHEMAS} AND has_function_privilege(%s::name, p.oid, 'EXECUTE') ORDER BY 1
-"""  # noqa: S608 - only a constant is inserted
 SQLITE_TABLES: Final = r"""
 SELECT name, type = 'table' AND rootpage = 0 FROM sqlite_master
 WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY type, name
@@ -87,11 +82,6 @@ def postgresql_relations(connection: psycopg.Connection[Any], *, is_administrato
         relation = replace(relation, parents=tuple(map(tuple, parents)), sources=tuple(map(tuple, sources)))
         relations.append(replace(relation, is_grantable=True) if is_administrator else relation)
     return relations
-
-
-def definer_functions(connection: psycopg.Connection[Any], login: str) -> list[str]:
-    """List the SECURITY DEFINER functions that a query of that login can call."""
-    return [name for (name,) in connection.execute(_DEFINER_FUNCTIONS, [login])]
 
 
 def sqlite_relations(connection: sqlite3.Connection) -> list[Relation]:

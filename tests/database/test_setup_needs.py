@@ -92,14 +92,18 @@ async def test_the_writer_gets_what_it_reaches_and_the_reader_nothing_that_write
 
 
 async def test_setup_and_doctor_name_what_the_owner_cannot_grant(pg, desk):
-    pg.sql(TRIGGER_IN_UTIL)
+    pg.sql(TRIGGER_IN_UTIL + "CREATE TABLE page (LIKE post); CREATE TABLE plain (id integer)")
+    pg.sql("CREATE TRIGGER slug BEFORE UPDATE ON page FOR EACH ROW EXECUTE FUNCTION slug()")
     pg.sql(f"ALTER SCHEMA util OWNER TO remit; GRANT USAGE ON SCHEMA util TO {pg.owner}", as_superuser=True)
     (note,) = [each for each in (await wrapped(desk, pg))["notes"] if "util" in each]
-    assert "public.post" in note
+    assert "changing public.page, public.post can fail" in note
+    assert "public.slug SECURITY DEFINER" in note
     assert await doctors_warnings(desk) == {"privileges_missing": note}
     pg.sql(note.partition("run: ")[2], as_superuser=True)
     assert rows_as(desk, pg, "writer", "UPDATE post SET title = 'C'") == []
     assert await doctors_warnings(desk) == {}
+    pg.sql("REVOKE SELECT ON pg_publication FROM PUBLIC", as_superuser=True)
+    assert list(await doctors_warnings(desk)) == ["check_incomplete"]
 
 
 async def test_setup_and_doctor_name_credentials_in_definitions_and_open_tables_of_extensions(pg, desk):
