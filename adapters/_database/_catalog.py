@@ -174,6 +174,7 @@ class Table:
         is_filtered: Row security may hide some of its rows from the reader.
         reader_policies: The names of the policies that decide which rows the reader sees.
         is_inherited: Other tables inherit from it, so its keys do not cover all the rows that it shows.
+        heirs: The quoted names of those tables.
         replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
     """
 
@@ -191,6 +192,7 @@ class Table:
     rights: frozenset[str]
     has_row_security: bool = False
     is_inherited: bool = False
+    heirs: tuple[str, ...] = ()
     replaces_rows: bool = False
     checks: tuple[Check, ...] = ()
     expression_indexes: tuple[ExpressionIndex, ...] = ()

@@ -96,7 +96,8 @@ WITH RECURSIVE me AS (
 )
 SELECT json_build_object(
   'kind', relkind, 'root', {_name("me.root")}, 'is_on_path', pg_table_is_visible(me.oid),
-  'has_row_security', relrowsecurity, 'is_inherited', relkind = 'r' AND (SELECT count(*) FROM below) > 1,
+  'has_row_security', relrowsecurity,
+  'heirs', ARRAY(SELECT {_name("below.oid")} FROM below WHERE below.oid <> me.oid AND me.relkind = 'r'),
   'rights', ARRAY(
     SELECT r FROM unnest(ARRAY['select', 'insert', 'update', 'delete']) r
     WHERE has_table_privilege($4::name, me.oid, r)
@@ -252,7 +253,8 @@ class PostgresqlCatalog(Catalog):
             triggers=(*map(_trigger, found["triggers"]), *map(_rule, found["rules"])),
             rights=frozenset(found["rights"]),
             has_row_security=found["has_row_security"],
-            is_inherited=found["is_inherited"],
+            is_inherited=bool(found["heirs"]),
+            heirs=tuple(quoted(*each) for each in found["heirs"]),
             checks=tuple(Check(**each) for each in found["checks"]),
             expression_indexes=tuple(ExpressionIndex(**each) for each in found["expression_indexes"]),
             policies=_conditions(found["writer_policies"]),

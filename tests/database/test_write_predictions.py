@@ -183,3 +183,20 @@ async def test_a_left_out_column_can_be_set_to_a_constant_and_restored(db, monke
     many = await writer.run(("UPDATE usr SET otp_secret = NULL", 22))
     assert "HASH" not in repr(many.preview)
     assert db.sql("SELECT count(otp_secret) FROM usr") == [(0,)]
+
+
+@pytest.mark.services
+async def test_rows_of_inheriting_tables_are_changed_through_their_parent(pg):
+    writer = Writer(
+        pg,
+        """CREATE TABLE reading (id int PRIMARY KEY, value int);
+        CREATE TABLE this_year () INHERITS (reading); CREATE TABLE today (PRIMARY KEY (id)) INHERITS (this_year);
+        INSERT INTO reading VALUES (1, 1); INSERT INTO this_year VALUES (2, 2);
+        INSERT INTO today VALUES (3, 3), (4, 4)""",
+    )
+    await writer.round_trip(("UPDATE reading SET value = 0", 4))
+    await writer.round_trip("UPDATE reading SET value = 0 WHERE id = 3", "UPDATE today SET value = 0 WHERE id = 4")
+    await writer.round_trip("DELETE FROM today WHERE id = 3")
+    deleted = await writer.run(("DELETE FROM reading WHERE id IN (2, 3)", 2))
+    assert "inherit" in deleted.irreversible
+    assert pg.sql("SELECT id FROM reading ORDER BY id") == [(1,), (4,)]
