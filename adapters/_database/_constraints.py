@@ -10,7 +10,7 @@ from adapters._database._catalog import Column, Table
 from adapters._database._page import row_name, shown_values
 from adapters._database._row_source import RowSource
 from adapters._database._rows import RowChange, by_table, known, pick
-from adapters._database.expression_constraints import require_checks, require_unique_expressions
+from adapters._database.expression_constraints import failed_check, require_unique_expressions
 from adapters._database.trigger_adjustments import settable_columns
 from execution.api.model import Rejected
 
@@ -37,7 +37,8 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
         triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
         certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
         stored = _stored_as_predicted(source, table, group)
-        await require_checks(source, table, group, stored)
+        if found := await failed_check(source, table, group, stored):
+            raise _violation(f"{found}.")
         for name, column in table.columns.items():
             if column.is_required and (name in stored or not triggers) and any(_nulls(each, column) for each in group):
                 hint = " It is left out, but a statement can set it to a constant." if column.is_hidden else ""
@@ -52,6 +53,17 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
                 await _require_parents(
                     source, table, await source.table(key.parent), key.columns, key.parent_columns, values
                 )
+
+
+async def doubtful_checks(source: RowSource, changes: Sequence[RowChange]) -> list[str]:
+    """Return a note for each table whose new rows fail a CHECK constraint, unless a trigger corrects them."""
+    notes = []
+    for table, group in by_table(change for change in changes if change.after is not None).items():
+        given = {name for name, column in table.columns.items() if not column.is_generated}
+        is_adjustable = given != _stored_as_predicted(source, table, group)
+        if is_adjustable and (found := await failed_check(source, table, group, given)):
+            notes.append(f"Unless a trigger corrects it, {found}. The call would then be rolled back.")
+    return notes
 
 
 def _stored_as_predicted(source: RowSource, table: Table, changes: Sequence[RowChange]) -> set[str]:

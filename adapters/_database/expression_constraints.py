@@ -15,10 +15,8 @@ from adapters._database.row_tests import UntestableRows, as_table, attempt, colu
 from execution.api.model import Rejected
 
 
-async def require_checks(
-    source: RowSource, table: Table, changes: Sequence[RowChange], certain: Collection[str]
-) -> None:
-    """Raises Rejected if a row fails a CHECK constraint that uses only columns whose values are `certain`."""
+async def failed_check(source: RowSource, table: Table, changes: Sequence[RowChange], certain: Collection[str]) -> str:
+    """Return a clause that names a row and a CHECK constraint on `certain` columns that it fails, if there is one."""
     rows = [change.row for change in changes]
     for check in table.checks:
         if not check.is_testable or not set(columns_in(source, table, check.condition)) <= set(certain):
@@ -27,7 +25,8 @@ async def require_checks(
             if (row := await failing_row(source, table, rows, f"NOT ({check.condition})")) is not None:
                 constraint = " ".join(filter(None, ["the constraint", check.name, f"CHECK ({check.condition})"]))
                 name = row_name(source.dialect, table, row)
-                raise Rejected("constraint_violated", f"{name} would violate {constraint}.")
+                return f"{name} would violate {constraint}"
+    return ""
 
 
 async def require_unique_expressions(

@@ -13,7 +13,7 @@ from typing import Final, Literal, NamedTuple
 from adapters._database._statement_text import Fragment, tokenize
 from execution.api.model import Rejected
 
-Use = Literal["call", "type", "sequence", "select", "insert", "update", "delete"]
+Use = Literal["call", "type", "sequence", "setting", "select", "insert", "update", "delete"]
 _BEFORE_STATEMENT: Final = (";", "then", "else", "begin", "loop")
 _NOT_A_TABLE: Final = ("set", "of", "skip", "nowait", "lateral", "select")
 
@@ -158,16 +158,27 @@ def _reference(text: Fragment, index: int) -> Reference | None:
     end = index + (3 if schema else 1)
     use = _table_use(text, index)
     if text.at(end) == "(" and use != "insert":
-        arguments = text[end + 1 : end + 3].tokens
-        given = next((token.text for token in arguments if token.kind == "string"), "")
+        given = _string_argument(text[end + 1 : end + 4])
         if name == "nextval" and (sequence := tokens_of(given)):
             return Reference("sequence", *_qualified_name(sequence))
+        if name == "current_setting" and "." in given and _has_one_argument(text[end:]):
+            return None if "set_config" in text.calls else Reference("setting", "", given)
         return Reference("call", schema, name)
     if use and text.at(index) not in _NOT_A_TABLE:
         return Reference(use, schema, name)
     if text.at(index - 1) == "::" or schema not in ("", "new", "old"):
         return Reference("type", schema, name)
     return None
+
+
+def _string_argument(arguments: Fragment) -> str:
+    """Return the first argument of a call if it is a plain string."""
+    is_string = len(arguments) > 1 and arguments.tokens[0].kind == "string" and arguments.at(1) in (")", "::")
+    return arguments.tokens[0].text if is_string else ""
+
+
+def _has_one_argument(arguments: Fragment) -> bool:
+    return len(arguments[1 : arguments.find(")")].split()) == 1
 
 
 def _qualified_name(text: Fragment) -> tuple[str, str]:

@@ -31,6 +31,23 @@ def settable_columns(dialect: Dialect, table: Table, trigger: Trigger, action: A
     return {name for name in table.columns if dialect.name(name) in names or _WHOLE_ROW in names}
 
 
+def certain_assignment(trigger: Trigger, action: Action, column: str) -> Fragment | None:
+    """Return the expression that a trigger always assigns to a column, if it assigns no other."""
+    text = tokens_of(trigger.code)
+    places = [
+        (index, reach)
+        for index, reach in reachable(text, action)
+        if not {column, _WHOLE_ROW}.isdisjoint(_assigned_fields(text, index))
+    ]
+    if trigger.is_conditional or len(places) != 1:
+        return None
+    index, reach = places[0]
+    if reach is not Reach.ALWAYS or text.at(index) != "new" or text.at(index + 3) not in (":=", "="):
+        return None
+    value = text[index + 4 :]
+    return value[: value.find(";")]
+
+
 def _assigned_fields(text: Fragment, index: int) -> Iterator[str]:
     """Yield the fields of NEW that a PL/pgSQL statement at this position assigns."""
     word = text.at(index)

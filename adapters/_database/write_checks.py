@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from adapters._database._catalog import Table
+from adapters._database._constraints import doubtful_checks
 from adapters._database._prediction import Effect, Mode
 from adapters._database._row_source import RowSource
 from adapters._database._rows import RowChange
 from adapters._database._statement import Action
 from adapters._database.connection import Database
+from adapters._database.session_values import null_from_session
 from adapters._database.write_policies import filter_notes, judge, missing_policy
 from adapters._database.writer_rights import Gap, WriterRights
 from execution.api.model import Rejected
@@ -36,8 +38,18 @@ class WriteChecks:
                 raise Rejected("permission_denied", str(gap))
         if gaps:
             effect.warnings.append(f"The write may fail. {gaps[0]}")
-        for (table, _), changes in _grouped(each for each in effect.changes if not each.cause).items():
-            verdict = await judge(self._database, self._source, table, changes)
+        if effect.rows and (null := await self._null(effect.table, effect.action, effect.written)):
+            raise Rejected("constraint_violated", null)
+        await self._require_policies(effect, [each for each in effect.changes if not each.cause], is_cascade=False)
+        await self._require_policies(effect, [each for each in effect.changes if each.cause], is_cascade=True)
+        effect.notes += await doubtful_checks(self._source, effect.changes)
+
+    async def _null(self, table: Table, action: Action, columns: Collection[str]) -> str:
+        return await null_from_session(self._database, self._source, table, action, columns)
+
+    async def _require_policies(self, effect: Effect, rows: Iterable[RowChange], *, is_cascade: bool) -> None:
+        for (table, _), changes in _grouped(rows).items():
+            verdict = await judge(self._database, self._source, table, changes, is_cascade=is_cascade)
             if verdict.refusal and verdict.reads_tables and not self._source.overlay.is_empty:
                 effect.warnings.append(
                     f"The write may fail, unless an earlier statement prevents it. {verdict.refusal}"
@@ -72,8 +84,8 @@ class WriteChecks:
                 found.setdefault(table, f"An undo {'would' if gaps[0].is_certain else 'might'} fail. {gaps[0]}")
                 continue
             verdict = await judge(self._database, self._source, table, changes)
-            if verdict.refusal:
-                found.setdefault(table, f"An undo would fail. {verdict.refusal}")
+            if refusal := verdict.refusal or await self._null(table, action, columns):
+                found.setdefault(table, f"An undo would fail. {refusal}")
             elif not verdict.is_tested:
                 effect.notes.append(_untested(table, "undo"))
         return found

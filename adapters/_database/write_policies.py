@@ -48,18 +48,23 @@ def missing_policy(source: RowSource, table: Table, action: Action) -> str:
     return ""
 
 
-async def judge(database: Database, source: RowSource, table: Table, changes: Sequence[RowChange]) -> Verdict:
-    """Evaluate the policies for changes of one kind. It does so as the writer, because they can depend on the role."""
+async def judge(
+    database: Database, source: RowSource, table: Table, changes: Sequence[RowChange], *, is_cascade: bool = False
+) -> Verdict:
+    """Evaluate the policies for changes of one kind. It does so as the writer, because they can depend on the role.
+
+    Policies do not apply to a cascade itself, but the writer must be able to read and lock its rows.
+    """
     action = changes[0].action
-    if refusal := missing_policy(source, table, action):
+    if not is_cascade and (refusal := missing_policy(source, table, action)):
         return Verdict(refusal)
-    tests = [(condition, rows) for condition, rows in _tests(table, changes).items() if condition != "true" and rows]
+    tests = _tests(table, changes, is_cascade)
     if not tests:
         return Verdict()
     is_tested = True
     async with database.writing() as session:
         await session.run("SET TRANSACTION READ ONLY")
-        for condition, rows in tests:
+        for condition, rows in tests.items():
             try:
                 row = await failing_row(replace(source, session=session), table, rows, f"({condition}) IS NOT TRUE")
             except UntestableRows:
@@ -67,28 +72,31 @@ async def judge(database: Database, source: RowSource, table: Table, changes: Se
                 continue
             if row is not None:
                 name = row_name(source.dialect, table, row)
-                problem = f"Row security on {table.label} does not let Remit's writer {action.upper()} {name}."
+                problem = (
+                    f"Row security on {table.label} does not let Remit's writer {action.upper()} {name}. "
+                    "Remit also reads and locks the row before and afterwards."
+                )
                 text = tokens_of(condition)
                 reads_tables = "select" in text.words or bool(text.calls - {"current_setting", "and", "or", "not"})
                 return Verdict(f"{problem} {_REMEDY.format(role=source.catalog.writer)}", reads_tables)
     return Verdict(is_tested=is_tested)
 
 
-def _tests(table: Table, changes: Sequence[RowChange]) -> dict[str, list[Row]]:
+def _tests(table: Table, changes: Sequence[RowChange], is_cascade: bool) -> dict[str, list[Row]]:
     """Return the rows that must satisfy each condition. Remit locks the rows that it changes, and reads them back."""
     action = changes[0].action
     old = [change.before for change in changes if change.before is not None]
     new = [change.after for change in changes if change.after is not None]
     applied = [("select", [*old, *new])]
-    if action == "insert":
-        applied.append(("insert", new))
-    else:
-        applied += [(action, old), ("updated", new)]
-    if table.can_lock and action != "update":
+    if not is_cascade:
+        applied += [("insert", new)] if action == "insert" else [(action, old), ("updated", new)]
+    if table.can_lock:
         applied.append(("update", [*old, *new]))
     tests: dict[str, list[Row]] = {}
     for command, rows in applied:
-        tests.setdefault(table.policies.get(command, "true"), []).extend(rows)
+        condition = table.policies.get(command, "true")
+        if rows and condition != "true":
+            tests.setdefault(condition, []).extend(rows)
     return tests
 
 

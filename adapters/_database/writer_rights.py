@@ -22,6 +22,11 @@ SELECT prosecdef OR lanname NOT IN ('sql', 'plpgsql'), prosrc = '',
   (SELECT substr(setting, 13) FROM unnest(proconfig) setting WHERE setting LIKE 'search\\_path=%')
 FROM pg_proc p JOIN pg_language l ON l.oid = prolang WHERE p.oid = $1::oid
 """
+_HAS_SETTING: Final = """
+SELECT current_setting($1::text, true) IS NOT NULL OR EXISTS (
+  SELECT FROM pg_db_role_setting JOIN pg_roles r ON r.oid = setrole, unnest(setconfig) setting
+  WHERE rolname = $2::name AND lower(split_part(setting, '=', 1)) = lower($1::text))
+"""
 _OBJECTS: Final = """
 SELECT json_build_object(
   'position', place - 1, 'schema', nspname, 'oid', found.oid::bigint, 'grant', found.needed, 'is_table', found.is_table,
@@ -42,7 +47,8 @@ LATERAL (
          ELSE has_any_column_privilege($2::name, c.oid, use) END,
     format('%s %s.%I', CASE use WHEN 'sequence' THEN 'USAGE ON SEQUENCE' ELSE upper(use) || ' ON' END,
            relnamespace::regnamespace, relname)
-  FROM pg_class c WHERE use NOT IN ('call', 'type') AND relname = name AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')
+  FROM pg_class c
+  WHERE use NOT IN ('call', 'type', 'setting') AND relname = name AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')
 ) AS found(oid, namespace, is_table, is_granted, needed)
 JOIN pg_namespace n ON n.oid = found.namespace ORDER BY place, nspname, found.oid
 """
@@ -200,6 +206,8 @@ class WriterRights:
             return
         objects = [json.loads(row[0]) for row in await self._rows(_OBJECTS, json.dumps(list(used)), self._writer)]
         for position, (reference, is_certain) in enumerate(used.items()):
+            if reference.use == "setting":
+                await self._check_setting(reference.name, context.only_if(is_certain))
             named = [each for each in objects if each["position"] == position]
             candidates = _resolved(reference, named, context)
             if not candidates or candidates[0]["schema"] == "pg_catalog":
@@ -215,6 +223,15 @@ class WriterRights:
                     await self._function(each["oid"], inner.only_if(len(candidates) == 1))
             elif first["is_table"] and follows_writes:
                 await self._nested_write(reference._replace(schema=first["schema"]), inner)
+
+    async def _check_setting(self, name: str, context: _Context) -> None:
+        """Reading a setting that the application makes in its own sessions is an error in any other.
+
+        Code often reads one only to fill in a missing value, so a conditional read does not count.
+        """
+        if context.is_certain and await self._rows(_HAS_SETTING, name, self._writer) == [("f",)]:
+            remedy = f"The operator can run `remit wrap` again with `--setting {name}=VALUE`."
+            self._gaps.append(Gap(f"the setting {name}", remedy, context.needed_by, context.is_certain))
 
     async def _nested_write(self, reference: Reference, context: _Context) -> None:
         """Follow a write that a trigger or a function makes. Its rows and columns are not known."""

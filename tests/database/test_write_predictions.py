@@ -75,6 +75,7 @@ async def test_a_trigger_can_adjust_only_the_columns_that_the_page_names(pg):
     insert = "INSERT INTO member (mail, name, note) VALUES ('B', ' b ', 'one'), ('C', 'c', 'two')"
     inserted = await writer.round_trip((insert, 2))
     assert "may adjust mail, name, so" in " ".join(inserted.preview.changes.notes)
+    assert "Unless a trigger corrects it" in " ".join(inserted.preview.changes.notes)
     stored = [row["values"] for row in inserted.result.output["first_rows"]]
     assert [(row["mail"], row["name"]) for row in stored] == [("b", "b"), ("c", "c")]
     await writer.round_trip("INSERT INTO member VALUES (1, 'D') ON CONFLICT (id) DO UPDATE SET mail = excluded.mail")
@@ -197,6 +198,11 @@ async def test_rows_of_inheriting_tables_are_changed_through_their_parent(pg):
     await writer.round_trip(("UPDATE reading SET value = 0", 4))
     await writer.round_trip("UPDATE reading SET value = 0 WHERE id = 3", "UPDATE today SET value = 0 WHERE id = 4")
     await writer.round_trip("DELETE FROM today WHERE id = 3")
+    pg.sql(
+        """CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+        CREATE TRIGGER nothing AFTER UPDATE ON today FOR EACH ROW EXECUTE FUNCTION nothing()"""
+    )
+    assert "today" not in repr((await writer.round_trip(("UPDATE reading SET value = 0", 4))).result)
     deleted = await writer.run(("DELETE FROM reading WHERE id IN (2, 3)", 2))
     assert "inherit" in deleted.irreversible
     assert pg.sql("SELECT id FROM reading ORDER BY id") == [(1,), (4,)]

@@ -141,8 +141,10 @@ async def test_the_writers_policies_decide_the_write_and_the_undo(pg):
     pg.sql("CREATE POLICY editable ON price FOR UPDATE USING (active) WITH CHECK (id < 10)")
     assert "UPDATE price 2" in await refusal(writer, "UPDATE price SET active = true WHERE id = 2")
     assert "UPDATE price 10" in await refusal(writer, "UPDATE price SET id = 10 WHERE id = 1")
-    assert "Row security" in (await writer.propose("UPDATE price SET active = false WHERE id = 1")).irreversible
+    assert "UPDATE price 1" in await refusal(writer, "UPDATE price SET active = false WHERE id = 1")
     await writer.round_trip("UPDATE price SET id = 5 WHERE id = 1")
+    pg.sql("INSERT INTO price VALUES (20, true)")
+    assert "UPDATE price 20" in (await writer.propose("UPDATE price SET id = 6 WHERE id = 20")).irreversible
     pg.sql("CREATE POLICY few ON price AS RESTRICTIVE FOR UPDATE USING (EXISTS (SELECT FROM pg_am WHERE price.id > 1))")
     assert "UPDATE price 1" in await refusal(writer, "UPDATE price SET id = 5 WHERE id = 1")
 
@@ -167,3 +169,41 @@ async def test_the_page_names_filtered_tables_and_errors_name_failing_policies(p
     settings = writer.client.settings
     pg.sql(f"CREATE POLICY remit ON todo TO {settings.reader}, {settings.writer} USING (true)")
     assert (await writer.round_trip((delete, 2))).preview.changes.notes == ()
+
+
+async def test_a_cascade_needs_only_to_be_visible_to_the_writer(pg):
+    writer = connect_first(
+        pg,
+        """CREATE TABLE list (id int PRIMARY KEY); INSERT INTO list VALUES (1);
+        CREATE TABLE item (id int PRIMARY KEY, list int REFERENCES list ON DELETE CASCADE);
+        INSERT INTO item VALUES (1, 1)""",
+        "ALTER TABLE item ENABLE ROW LEVEL SECURITY; CREATE POLICY readable ON item FOR SELECT TO READER USING (true)",
+    )
+    assert "Row security on item" in await refusal(writer, "DELETE FROM list")
+    pg.sql("ALTER POLICY readable ON item TO PUBLIC")
+    assert "INSERT its rows" in (await writer.run("DELETE FROM list")).irreversible
+    assert pg.sql("SELECT count(*) FROM item") == [(0,)]
+
+
+async def test_values_from_the_applications_session_are_tested(pg):
+    writer = Writer(
+        pg,
+        """CREATE SCHEMA auth;
+        CREATE FUNCTION auth.uid() RETURNS int STABLE LANGUAGE sql
+          AS $$ SELECT current_setting('app.uid', true)::int $$;
+        CREATE TABLE invite (id int PRIMARY KEY, sender int NOT NULL DEFAULT auth.uid(), note text);
+        INSERT INTO invite VALUES (1, 7)""",
+    )
+    error = await writer.refused(writer.propose("INSERT INTO invite (id) VALUES (2)"))
+    assert (error.code, "Give the column a value" in error.message) == ("constraint_violated", True)
+    await writer.round_trip("INSERT INTO invite VALUES (2, 7)")
+
+    pg.sql(row_trigger("signed", "BEFORE INSERT", "invite", "NEW.sender = auth.uid(); RETURN NEW"))
+    pg.sql(row_trigger("logged", "AFTER UPDATE", "invite", "PERFORM current_setting('app.uid'); RETURN NULL"))
+    assert "trigger signed" in (await writer.refused(writer.propose("INSERT INTO invite VALUES (2, 7)"))).message
+    assert "invite.sender must not be null" in (await writer.propose("DELETE FROM invite")).irreversible
+    assert "setting app.uid" in await refusal(writer, "UPDATE invite SET note = 'n'")
+
+    writer = Writer(pg, policy_settings=("app.uid=9",))
+    await writer.round_trip("UPDATE invite SET note = 'n'")
+    await writer.round_trip("DELETE FROM invite")

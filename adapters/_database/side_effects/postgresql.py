@@ -55,7 +55,7 @@ class PostgresqlMonitor:
     async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
         """Return the tables with more changes than expected."""
         effects = {}
-        for root, (inserted, updated, deleted) in (await self.counter.changed()).items():
+        for root, (inserted, updated, deleted) in (await self.counter.changed(by_table(listed))).items():
             schema, name = (part.replace('""', '"') for part in re.findall(r'"((?:[^"]|"")+)"', root))
             if schema.startswith("pg_temp_"):
                 continue
