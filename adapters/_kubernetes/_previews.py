@@ -26,7 +26,7 @@ from adapters._kubernetes._fields import Object, dig, digest, fields_of
 from adapters._kubernetes._owners import ownership_notes
 from adapters._kubernetes.actions import later_actions, started_action
 from adapters._kubernetes.dangers import content_dangers, removals
-from adapters._kubernetes.dropped_fields import describe_dropped
+from adapters._kubernetes.dropped_fields import describe_dropped, with_unrestored_fields
 from adapters._kubernetes.list_items import ItemDiff
 from adapters._kubernetes.managed_objects import Managed, managed_objects, nested_deletions
 from adapters._kubernetes.traffic import traffic_after
@@ -51,6 +51,8 @@ class Facts(BaseModel):
 
 
 async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Preview:
+    if call.original is not None:
+        draft = with_unrestored_fields(draft, call.original.saved)
     state = {"object": draft.state, "dependents": digest(dependents.lasting)}
     if draft.pin is not None:
         state["pin"] = draft.pin

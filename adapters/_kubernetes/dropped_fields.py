@@ -12,11 +12,13 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Any, Final
 
+from adapters._kubernetes._content import LAST_APPLIED
 from adapters._kubernetes._drafts import Draft
-from adapters._kubernetes._fields import ITEM_KEYS, Object, child_path, dig
+from adapters._kubernetes._fields import ITEM_KEYS, Object, Overlap, carry_over, child_path, differences, dig
 from adapters._kubernetes._prediction import predict
 from adapters._kubernetes._requests import Request, Verb
 from execution.api.model import Rejected, Result
+from execution.core._changes import ChangeAction
 
 PATHS_MAX: Final = 5
 _IDENTIFYING: Final = ("name", "generateName", "namespace", "uid", "resourceVersion", "creationTimestamp")
@@ -46,6 +48,22 @@ def with_dropped_fields(draft: Draft, asked: Request) -> Draft:
     elif dropped and draft.changes_nothing:
         raise Rejected("not_stored", f"The patch would change nothing. {describe_dropped(dropped)}")
     return replace(draft, dropped=tuple(dropped))
+
+
+def with_unrestored_fields(draft: Draft, saved: Object) -> Draft:
+    """Return an undo's draft with a note on the fields that keep their value. Raises Rejected if all of them do."""
+    if draft.action is not ChangeAction.CHANGE or not (saved.get("before") and saved.get("after")):
+        return draft
+    try:
+        restored = carry_over(saved["after"], saved["before"], draft.new)
+    except Overlap:  # a field gets a third value, which the diff shows
+        return draft
+    kept = [each.path for each in differences(draft.new, restored) if LAST_APPLIED not in each.path]
+    if not kept:
+        return draft
+    if draft.changes_nothing:
+        raise Rejected("not_stored", f"The undo would change nothing. {describe_dropped(kept)}")
+    return replace(draft, notes=(describe_dropped(kept), *draft.notes))
 
 
 def report_dropped(result: Result, draft: Draft) -> Result:

@@ -108,7 +108,10 @@ async def test_a_mutating_webhook_is_shown_and_one_that_reverts_a_value_is_named
         return None
 
     shop.create(config_map("legacy", image="mirror/web:1", mode="fast"))
+    shop.create(config_map("earlier", image="mirror/web:1", mode="fast"))
+    before_webhook = await tools.run("patch", kind="cm", name="earlier", patch={"data": {"mode": "safe"}})
     with webhook(shop, "mutating", review):
+        assert (await refusal(tools.undo(before_webhook))).code == "not_stored"
         assert "data.mode" in await why_final(
             tools, "patch", kind="cm", name="legacy", patch={"data": {"mode": "safe"}}
         )
