@@ -11,7 +11,6 @@ from __future__ import annotations
 import hmac
 import json
 import re
-import secrets
 import sqlite3
 from collections import Counter
 from dataclasses import dataclass
@@ -112,7 +111,7 @@ async def _sqlite_query(session: SqliteSession, sql: str) -> MaskedQuery | None:
     settings = session.settings
     text = tokenize(sql, is_sqlite=True)
     types = types_by_table((await session.run(SQLITE_TYPES)).rows)
-    function = f"remit_{secrets.token_hex(16)}"
+    ((function,),) = (await session.run("SELECT 'remit_' || hex(randomblob(16))")).rows
     views = {}
     masked = []
     for table, columns in types.items():

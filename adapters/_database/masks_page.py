@@ -6,7 +6,7 @@ They go into copies of the effects, which only the page uses. The errors and res
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from adapters._database._catalog import Catalog, Table
@@ -18,7 +18,7 @@ from adapters._database.connection_session import Session
 from adapters._database.masks import KEY_ROW
 from adapters._database.settings import literal
 
-_Stored = Mapping[tuple[str, tuple[str, ...] | None], Row]
+_Stored = dict[tuple[str, tuple[str, ...] | None], Row]
 
 
 @dataclass(frozen=True)
@@ -74,7 +74,7 @@ def _key(change: RowChange) -> tuple[str, ...] | None:
 async def _stored_rows(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> tuple[_Stored, str]:
     """Return the values and the salt. SQLite's writer would lock the file, so an unrestricted reader is used there."""
     is_sqlite = database.settings.is_sqlite
-    stored = {}
+    stored: _Stored = {}
     async with (database.reading if is_sqlite else database.writing)() as session:
         if is_sqlite:
             await session.driver.set_authorizer(None)

@@ -17,10 +17,10 @@ from adapters._database.reads_screening import require_screened
 from adapters._database.secret_names import looks_secret
 from execution.api.model import Rejected
 
-_GAP: Final = r"(?:\s|--[^\n]*+|/\*(?>.*?\*/))*+"
+_GAP: Final = r"(?>(?:\s|--[^\n]*|/\*.*?\*/)*)"
 _EXPLAIN: Final = re.compile(
     rf"{_GAP}explain\b{_GAP}(?:\((?!\s*(?:select|values|table|with)\b)(?P<listed>[\w\s,]+)\){_GAP})?"
-    rf"(?P<plain>(?:(?:analy[sz]e|verbose|query\s+plan)\b{_GAP})*+)",
+    rf"(?P<plain>(?:(?:analy[sz]e|verbose|query\s+plan)\b{_GAP})*)",
     re.I | re.S,
 )
 _SHOW: Final = re.compile(rf"{_GAP}show\b{_GAP}(?P<name>[\w.\"]*)", re.I | re.S)
