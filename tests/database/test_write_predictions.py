@@ -46,7 +46,8 @@ async def test_a_check_on_a_column_with_a_collation_is_left_to_sqlite(lite):
     writer = Writer(
         lite, "CREATE TABLE firm (id integer PRIMARY KEY, state text COLLATE NOCASE CHECK (state = 'Open'))"
     )
-    await writer.round_trip("INSERT INTO firm VALUES (1, 'open')")
+    await writer.run("INSERT INTO firm VALUES (1, 'open')")
+    assert lite.sql("SELECT state FROM firm") == [("open",)]
 
 
 async def test_refused_statements_say_what_to_do_instead(db):
