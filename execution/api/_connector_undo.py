@@ -21,6 +21,7 @@ from execution.api._connector_calls import (
     saved_value,
 )
 from execution.api._connector_readiness import with_readiness
+from execution.api._connector_reversal import was_reversed
 from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo_entry, undo_proposal, undo_refusal
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
@@ -29,7 +30,7 @@ from execution.core._check_fields import OUTLOOK_FIELD
 from execution.core._undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical
-from execution.core.outcomes import FailureClass, Receipt, Unprepared, require_value
+from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store import registry
@@ -115,6 +116,9 @@ class _UndoSupport:
 
     def is_undone(self, conn: Connection, root: Command) -> bool:
         return undone_by(conn, root) is not None
+
+    async def was_reversed(self, ports: Ports, call: SagaState, installation: str) -> bool | CannotTell:
+        return await was_reversed(self.original, ports, call, installation)
 
     def proposal(self, conn: Connection, original: SagaState) -> Proposal:
         if original.root.definition_version != self.version:

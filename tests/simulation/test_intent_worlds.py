@@ -128,7 +128,7 @@ INTENT_MUTANTS = [
 FIRST_SEEDS = {
     trusts_the_row_of_a_call: 20,
     skips_a_failed_call: 10,
-    continues_from_a_restored_journal: 261,
+    continues_from_a_restored_journal: 315,
     undoes_over_a_later_change: 21,
     checks_the_turn_only_before_the_fence: 67,
     fails_without_a_rollback: 2,
@@ -166,11 +166,13 @@ def test_a_plan_that_was_rolled_back_after_the_backup_runs_again_only_after_a_ru
     bench = SimulationDatabase()
     for seed in (1034, 2838, *range(315, 5_000)):
         schedule = PlanSchedule(bench, FileWorld, seed)
-        if schedule._event == "restore" and schedule._world._refused:
-            assert schedule.run().violations == ()
-            calls = [write.text for write in schedule._world.writes if not write.is_undo]
-            if len(set(calls)) < len(calls):
-                break
+        if schedule._event != "restore" or not schedule._world._refused:
+            schedule._loop.dispose()
+            continue
+        assert schedule.run().violations == ()
+        calls = [write.text for write in schedule._world.writes if not write.is_undo]
+        if len(set(calls)) < len(calls):
+            break
     runs_a_rolled_back_plan_again(monkeypatch)
     assert [each.law for each in PlanSchedule(bench, FileWorld, seed).run().violations] == [Invariant.PLAN_IN_ORDER]
 

@@ -8,7 +8,6 @@ from functools import partial
 from pydantic import PydanticUserError
 
 from execution.api._connector import Connector, Read, Write
-from execution.api._connector_reversal import with_reversal_check
 from execution.api.model import DefinitionError
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, ServerTool, ToolServer
@@ -45,7 +44,7 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
     return ToolServer(
         grant=name,
         systems=(name,),
-        intents=tuple(with_reversal_check(each.catalog_entry(limits)) for each in writes),
+        intents=tuple(each.catalog_entry(limits) for each in writes),
         reads=tuple(read_operation(name, _read_key(read, connector), read, places) for read in connector.reads),
         tools=tools,
         ports=partial(ConnectorClients, name, connector, places),

@@ -15,7 +15,6 @@ from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission._reads import ReadQuotas
 from execution.admission.intake import Intake
-from execution.api._connector_reversal import with_reversal_check
 from execution.api._read_runner import ReadRunner
 from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
@@ -116,7 +115,7 @@ class DatabaseSchedule(WatchedSchedule):
 
     def _compile_intent(self) -> CatalogEntry:
         (write,) = self._connector.writes
-        return with_reversal_check(WriteTool(_SYSTEM, self._connector, write, _PLACES, self._network).catalog_entry({}))
+        return WriteTool(_SYSTEM, self._connector, write, _PLACES, self._network).catalog_entry({})
 
     def _new_clients(self) -> dict[str, Clients]:
         return {f"propose_{_SYSTEM}": ConnectorClients(_SYSTEM, self._connector, _PLACES)}
