@@ -56,7 +56,7 @@ class Settings(BaseModel):
     @field_validator("server")
     @classmethod
     def _check_server(cls, server: str) -> str:
-        return HttpSystem(server, bounds=Bounds(), headers={}, tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)).url
+        return normalized_url(server)
 
     @field_validator("namespaces")
     @classmethod
@@ -75,6 +75,11 @@ class Settings(BaseModel):
             except (ValueError, OSError):
                 raise ValueError("the certificate authority contains no PEM certificate") from None
         return data
+
+
+def normalized_url(server: str) -> str:
+    """Return a server's URL in the form that requests use. Raises ValueError if it cannot be used."""
+    return HttpSystem(server, bounds=Bounds(), headers={}, tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)).url
 
 
 def trust_certificates(context: ssl.SSLContext, data: str) -> None:

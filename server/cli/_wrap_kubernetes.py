@@ -10,13 +10,12 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
 
-import httpx
 from pydantic import ValidationError
 
 from adapters._kubernetes.client import KubeClient
 from adapters._kubernetes.client_access import SAMPLE_KINDS, Access, NamespaceAccess, review_access
 from adapters._kubernetes.kubeconfig import Kubeconfig, KubeconfigError, KubeContext, server_of
-from adapters._kubernetes.settings import ALL_NAMESPACES, NEW_WAIT_READY_S, Settings, target
+from adapters._kubernetes.settings import ALL_NAMESPACES, NEW_WAIT_READY_S, Settings, normalized_url, target
 from adapters.transport.network import DIRECT, Proxy
 from execution.api.model import Rejected, Secret, Unavailable
 from server.authoring.workspace import usage_error
@@ -80,8 +79,8 @@ def _same_context(files: str, saved: Mapping[str, Any]) -> KubeContext | None:
 def _is_same_server(url: str, saved_url: object) -> bool:
     """Capitals in the host's name, the default port and a final slash make no other server."""
     try:
-        return httpx.URL(url.rstrip("/")) == httpx.URL(str(saved_url).rstrip("/"))
-    except httpx.InvalidURL:
+        return normalized_url(url) == normalized_url(str(saved_url))
+    except ValueError:
         return False
 
 
