@@ -77,6 +77,8 @@ class Preview:
             state differs at the call's turn, a person is asked again. A state that is a mapping may omit the keys that
             are not known yet, and the approval then covers any value of those.
         startup: Set it if the write starts something that takes time to become ready. It needs `readiness`.
+        former_state: If the connector has changed how it computes `state`, what it would have computed before. Commands
+            that were approved with that state still run, and `apply` then gets it as `call.approved`.
     """
 
     changes: ChangeList
@@ -86,6 +88,7 @@ class Preview:
     warning: str = ""
     is_provisional: bool = False
     startup: Startup | None = None
+    former_state: Any = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -115,7 +118,8 @@ class Undo(ConditionalWrite):
             Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown. If the system
             stored other values than the approved ones, name their fields in the result's data as `stored_differently`.
         lookup: Runs after an unknown outcome. Returns the `Result` if the write took effect, and None if it can be sent
-            again. Raises `Conflict` if only a person can tell.
+            again. Raises `Conflict` if only a person can tell. If the write took effect but a follow-up request is
+            missing, describe that in the result's data as `unfinished`. `apply` then runs again, with `is_resend`.
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
             is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
         readiness: Returns a `Readiness`, and must not write. Workers run it from time to time for a day after the
@@ -190,6 +194,8 @@ class Connector:
         tools: Its reads and writes. A read and a write may have the same name.
         target: Takes the settings and names the system for approvers, such as `database shop on db.example.com`.
         check: Takes the client, and raises `Rejected` or `Unavailable` if the system cannot be used.
+        diagnose: Takes the client, and returns a list with a `Rejected` for each problem that `remit doctor` should
+            warn of. Unlike `check`, nothing else runs it, so it may take a minute.
         instructions: Advice for agents that applies to all of its tools.
         version: Change it when unfinished commands must not run the new code.
 
@@ -204,6 +210,7 @@ class Connector:
     check: Callable[[Any], object] | None = None
     instructions: str = ""
     version: int | str = 1
+    diagnose: Callable[[Any], object] | None = None
 
     def __post_init__(self) -> None:
         if not self.tools or len(self.reads) + len(self.writes) != len(self.tools):

@@ -31,6 +31,7 @@ from execution.core._changes import ChangeList
 from execution.core._check_fields import (
     APPROVED_FIELD,
     FACTS_FIELD,
+    FORMER_STATE_FIELD,
     OUTLOOK_FIELD,
     STARTUP_FIELD,
     STATE_FIELD,
@@ -68,6 +69,9 @@ INVALID: Final = "preview_invalid"
 _LOG: Final = logging.getLogger("remit.intents")
 _SAVED: Final = "saved"
 _STORED_DIFFERENTLY: Final = "stored_differently"
+_UNFINISHED: Final = "unfinished"
+_PARTIAL: Final = "remit_partial"
+"""Marks the receipt from a lookup that found the write unfinished."""
 _NO_EFFECT: Final = canonical(asdict(UndoOutlook(kind="stays", note="It changes nothing.")))
 _PLANNED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str], dict[str, Any]]]()
 _Finding = tuple[CheckFinding, ...] | Receipt | CannotTell
@@ -145,6 +149,7 @@ class ConnectorBinding(BoundIntent):
             action,
             observe=observe,
             verify=_accept,
+            complete=partial(self._prepare_completion, name, operation),
             read_state=_no_readings,
             looks_first=False,
             rechecked=False,
@@ -213,6 +218,8 @@ class ConnectorBinding(BoundIntent):
             APPROVED_FIELD: canonical(preview.state),
             FACTS_FIELD: mask_secrets(canonical(dict(preview.facts)), secrets),
         }
+        if preview.former_state not in (None, preview.state):
+            fields[FORMER_STATE_FIELD] = canonical(preview.former_state)
         if preview.warning:
             fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
         if preview.is_provisional:
@@ -233,6 +240,12 @@ class ConnectorBinding(BoundIntent):
         if not context.unproven:
             await self._require_approved_state(ports, context)
         return await super().prepare(name, operation, (), ports, context)
+
+    async def _prepare_completion(
+        self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
+    ) -> Prepared:
+        """Run `apply` again for a write that its lookup has found unfinished."""
+        return await self.prepare(name, operation, (), ports, _as_resend(context))
 
     async def _require_approved_state(self, ports: Ports, context: StepContext) -> None:
         check = self.intent.checks[0]
@@ -274,6 +287,8 @@ class ConnectorBinding(BoundIntent):
         value = await super()._call_user_code(kind, function, ctx)
         if not isinstance(value, Result):
             return value
+        if kind == "lookup" and value.data.get(_UNFINISHED):
+            return Present(receipt=replace(value, data={**value.data, _PARTIAL: True}).receipt(), mendable=True)
         check = ctx.results.get(self.intent.checks[0].name)
         if value.data.get(_STORED_DIFFERENTLY):
             return replace(value, data={**value.data, READ_BACK: DIFFERS})
@@ -285,7 +300,10 @@ class ConnectorBinding(BoundIntent):
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
     ) -> LookupResult:
         """Only a write without a response is looked up. A later change of its objects is no drift."""
-        if (known := context.receipts.get(name.upper())) is not None:
+        known = context.receipts.get(name.upper())
+        if known is not None and _PARTIAL in known.data:
+            return await self._look_up_partial(name, operation, ports, context, known)
+        if known is not None:
             return Present(
                 receipt=seal_receipt(known, context.params) if SEALED in context.params else known, seen=False
             )
@@ -300,6 +318,15 @@ class ConnectorBinding(BoundIntent):
             return _ask_operator(STATE_UNCLEAR, found.message)
         return found
 
+    async def _look_up_partial(
+        self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext, known: Receipt
+    ) -> LookupResult:
+        """The write is known to have landed, so a later change of its objects only ends the attempts to complete it."""
+        found = await self.lookup(name, operation, ports, _as_resend(context))
+        if isinstance(found, Absent | Foreign):
+            return Present(receipt=seal_receipt(known, context.params) if SEALED in context.params else known)
+        return found
+
     async def _compare_after_restore(self, found: Absent | Foreign, ports: Ports, context: StepContext) -> LookupResult:
         """A write counts as not run only if its lookup finds nothing and its objects are still as previewed."""
         try:
@@ -309,6 +336,11 @@ class ConnectorBinding(BoundIntent):
                 return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=True)
             return _ask_operator(STATE_CHANGED)
         return found if isinstance(found, Absent) else _ask_operator(STATE_NOT_RECORDED, found.message)
+
+
+def _as_resend(context: StepContext) -> StepContext:
+    """An attempt that landed in part is settled, but the connector must treat it like one with an unknown outcome."""
+    return replace(context, unproven=max(context.unproven, 1))
 
 
 def _ask_operator(code: str, message: str = "") -> CannotTell:

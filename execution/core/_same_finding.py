@@ -12,6 +12,7 @@ from execution.core._check_fields import (
     CHANGE_FIELD,
     DIFF_FIELD,
     FOLLOWS_FIELD,
+    FORMER_STATE_FIELD,
     NAMED_FIELD,
     OUTLOOK_FIELD,
     PREFIX,
@@ -30,6 +31,8 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
         return True
     if _loses_undo(signed.data, real.data):
         return False
+    if FORMER_STATE_FIELD in real.data and signed.data.get(APPROVED_FIELD) == real.data[FORMER_STATE_FIELD]:
+        return True
     for field in (CHANGE_FIELD, STATE_FIELD):
         if field in signed.data:
             return signed.data[field] == real.data.get(field)
@@ -43,7 +46,9 @@ def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     if not is_provisional(signed):
         return same_finding(signed, real)
     if APPROVED_FIELD in signed.data:
-        return same_finding(signed, real) or _completes_state(signed.data, real.data)
+        return same_finding(signed, real) or any(
+            _completes_state(signed.data, real.data, field) for field in (APPROVED_FIELD, FORMER_STATE_FIELD)
+        )
     if is_high_risk or WARNING_FIELD in real.data or _loses_undo(signed.data, real.data):
         return False
     if signed.data.get(FOLLOWS_FIELD):
@@ -51,10 +56,10 @@ def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     return all(digest == ABSENT.digest for digest in _guarded_fields(real.data).values())
 
 
-def _completes_state(signed: Mapping[str, Any], real: Mapping[str, Any]) -> bool:
+def _completes_state(signed: Mapping[str, Any], real: Mapping[str, Any], field: str) -> bool:
     """Whether a connector's state only adds what its provisional preview could not know, such as a new object's ID."""
     known = json.loads(signed[APPROVED_FIELD])
-    whole = json.loads(real.get(APPROVED_FIELD, "null"))
+    whole = json.loads(real.get(field, "null"))
     if not (known and isinstance(known, dict) and isinstance(whole, dict)):
         return False
     if _loses_undo(signed, real) or real.get(WARNING_FIELD) not in (None, signed.get(WARNING_FIELD)):

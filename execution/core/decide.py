@@ -89,6 +89,8 @@ class StepState:
     """Seconds until the declared lookup lag of the open attempts has passed."""
     sent_s: float = 0.0
     """Seconds since the latest attempt, or since the step started if it has made none."""
+    completes: bool = False
+    """Whether its repair need not wait for earlier requests, because the system applies the write only once."""
     failed_before: bool = False
     """Whether a `Failed` lookup result may describe earlier work instead of the current attempt."""
     key_expired: bool = False
@@ -383,7 +385,8 @@ def _after_foreign_object(at: StepState, seen: Foreign, jitter: float) -> StepDe
 
 def _should_repair(at: StepState, sighting: Present) -> bool:
     """Whether to pursue a repair: attempts remain, or the read may be too stale to show the last one."""
-    return _is_repairable(at, sighting) and (at.retry.allows(at.attempts) or bool(at.shown_in_s))
+    may_be_stale = bool(at.shown_in_s) and not at.completes
+    return _is_repairable(at, sighting) and (at.retry.allows(at.attempts) or may_be_stale)
 
 
 def _is_repairable(at: StepState, sighting: Present) -> bool:
@@ -393,9 +396,9 @@ def _is_repairable(at: StepState, sighting: Present) -> bool:
 
 def _after_partial_write(at: StepState, sighting: Present, jitter: float) -> StepDecision:
     """Repair a partial write after quiescence. If quiescence is unknown, report it instead."""
-    if at.shown_in_s is None:
+    if at.shown_in_s is None and not at.completes:
         return _success_decision(T.FOUND_PRESENT, sighting, sighting.receipt)
-    if at.shown_in_s:
+    if at.shown_in_s and not at.completes:
         return _decision_to_look_up_again(
             "incomplete", _next_lookup_delay_s(at, at.shown_in_s, jitter), sighting.difference
         )

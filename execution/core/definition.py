@@ -114,6 +114,8 @@ class Action(Generic[P]):
     instance_param: str = ""
     unverified: bool = False
     """It has no lookup, and its success is reported as accepted. A pivot or compensation must opt in to that."""
+    complete: Forward[P] | None = None
+    """Like `mend`, for a system that applies a write only once. It follows as soon as a lookup finds it partial."""
     rechecked: bool = False
     """If it is the pivot and fails after being sent, it is looked up before each compensation and after the saga."""
     trusts_refusals: bool = False

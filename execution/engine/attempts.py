@@ -216,7 +216,10 @@ async def _recheck_pivot(drive: LeasedSaga, command_id: str) -> StepDecision | N
 def _choose_request(drive: LeasedSaga, command_id: str) -> Forward[Ports] | None:
     """Return the repair request (None if the step has none) if the write already landed, otherwise the original."""
     action = drive.action(command_id)
-    return action.mend if _has_landed(drive.saga, command_id) else action.forward
+    if not _has_landed(drive.saga, command_id):
+        return action.forward
+    is_partial = drive.saga.member(command_id).error_code == "incomplete"
+    return action.complete if action.complete is not None and is_partial else action.mend
 
 
 def _has_landed(saga: SagaState, command_id: str) -> bool:

@@ -85,11 +85,14 @@ def fence_for(
         or (isinstance(part, StepDefinition) and part.finish_only and after_pivot)
     )
     gate = gate_of(definition, row.command_type)
+    approval_id = _approval_id(saga, row, definition, attempt.request_digest if mending else None)
+    if mending and isinstance(part, StepDefinition) and part.action.complete is not None:
+        approval_id = None  # the approved write has landed, and this is its remaining request
     return Fence(
         root_id=root.command_id,
         scopes=command_scopes(root, row.target_system),
         finish_only=finish,
-        approval_id=_approval_id(saga, row, definition, attempt.request_digest if mending else None),
+        approval_id=approval_id,
         request_digest=attempt.request_digest,
         policy_hash=policy_hash,
         now_ms=now_ms,

@@ -12,10 +12,12 @@ async def check_connectors(catalog: Catalog, ports: Ports) -> list[CheckResult]:
     results = []
     for name, server in catalog.servers.items():
         for place, target in server.targets.items():
-            finding = await ports.intents[f"propose_{name}"].examine(place, contact=True)
+            clients = ports.intents[f"propose_{name}"]
+            finding = await clients.examine(place, contact=True)
             if finding is not None:
                 results.append(CheckResult(name, _symptom(name, target, finding.code, finding.message)))
-                for code, message in finding.warnings:
+                diagnosed = () if finding.code else await clients.diagnose(place)
+                for code, message in (*finding.warnings, *diagnosed):
                     results.append(CheckResult(name, Symptom(code=code, severity=Severity.WARNING, detail=message)))
     return results
 

@@ -18,6 +18,7 @@ from execution.catalog import Place
 from execution.core.outcomes import Unprepared
 
 CHECK_TIMEOUT_S: Final = 20.0
+DIAGNOSIS_TIMEOUT_S: Final = 60.0
 
 
 @dataclass(frozen=True)
@@ -45,6 +46,7 @@ class ConnectorClients(Clients):
         super().__init__()
         self._opener = _Opener(name, connector.version, connector.connect)
         self._check = connector.check
+        self._diagnose = connector.diagnose
         self._places = places
 
     async def get(self, intent: Connectable, place: str, settings: Any, *, threads: bool) -> object:
@@ -66,6 +68,21 @@ class ConnectorClients(Clients):
             return ConnectorFinding(error.code, excerpt(error.message, secrets_of(self._places[place].settings)))
         except (UserCodeError, TimeoutError):
             return ConnectorFinding("connection_failed")
+        return ConnectorFinding(warnings=self._warnings(place, result))
+
+    async def diagnose(self, place: str) -> tuple[tuple[str, str], ...]:
+        """Run the connector's slower search for problems. Returns the code and message of each."""
+        if self._diagnose is None:
+            return ()
+        try:
+            async with asyncio.timeout(DIAGNOSIS_TIMEOUT_S):
+                diagnose = partial(self._diagnose, await self.client(place))
+                result = await call_user_code(f"diagnosis of {self._opener.name}", diagnose, threads=True)
+        except (Unprepared, UserCodeError, TimeoutError):
+            return (("diagnosis_incomplete", f"The search for problems in {self._opener.name} failed or timed out."),)
+        return self._warnings(place, result)
+
+    def _warnings(self, place: str, result: object) -> tuple[tuple[str, str], ...]:
         secrets = secrets_of(self._places[place].settings)
         returned = [each for each in result if isinstance(each, Rejected)] if isinstance(result, list) else []
-        return ConnectorFinding(warnings=tuple((each.code, excerpt(each.message, secrets)) for each in returned))
+        return tuple((each.code, excerpt(each.message, secrets)) for each in returned)
