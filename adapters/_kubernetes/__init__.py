@@ -11,6 +11,7 @@ from adapters._kubernetes._operations import Operation
 from adapters._kubernetes._previews import Facts
 from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch
 from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
+from adapters._kubernetes.ownership_check import find_conflicts
 from adapters._kubernetes.readiness import read_readiness
 from adapters._kubernetes.settings import Settings, target
 from execution.api._connector import Connector, Read, Undo, Write
@@ -35,6 +36,7 @@ connector: Final = Connector(
     connect=Api,
     target=target,
     check=_check,
+    diagnose=find_conflicts,
     instructions=(
         "To scale, change an image or edit a few fields, use patch. To restart a workload, patch an annotation of its "
         "pod template. Put related calls in one plan. Success means that the cluster stored the change; the "
@@ -52,9 +54,9 @@ connector: Final = Connector(
         Write(
             "apply",
             summary=(
-                "Create or update Kubernetes objects from a manifest, by server-side apply. Several objects take one "
-                "approval and run in order. An omitted field is removed only if this tool applied it before; use patch "
-                "to remove any other."
+                "Create or update Kubernetes objects from a manifest. Several objects take one approval and run in "
+                "order. An omitted field is removed if this tool or kubectl apply set it, so send whole objects. Use "
+                "patch to change a few fields, or to remove any other."
             ),
             arguments=ApplyArguments,
             title=_titles.apply_title,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import textwrap
 from collections import Counter
 from typing import Final
 
@@ -10,9 +11,10 @@ from adapters._kubernetes._dependents import Dependents
 from adapters._kubernetes._drafts import Draft
 from adapters._kubernetes._fields import dig
 from adapters._kubernetes._kinds import DEFINITION, NAMESPACE
-from adapters._kubernetes._requests import Verb
 
 SAVED_BYTES_MAX: Final = 1_000_000
+STAYING_FIELDS_MAX: Final = 30
+_NOTE_LIST_CHARS_MAX: Final = 400
 _LOST_ON_DELETION: Final = {
     NAMESPACE: "Everything in the namespace is deleted with it.",
     DEFINITION: "Every object of this kind is deleted with it, in all namespaces.",
@@ -48,7 +50,8 @@ def why_irreversible(draft: Draft, dependents: Dependents) -> str:
 
 
 def is_too_large_to_save(draft: Draft) -> bool:
-    return len(json.dumps([draft.old, draft.new])) > SAVED_BYTES_MAX
+    owners = dig(draft.before, "metadata", "managedFields")  # saved for the undo, and again for the handover
+    return len(json.dumps([draft.old, draft.new, owners, owners])) > SAVED_BYTES_MAX
 
 
 def is_final_removal(draft: Draft) -> bool:
@@ -64,13 +67,22 @@ def effect_notes(draft: Draft) -> list[str]:
     notes = []
     if label in _ROLLING_KINDS and any(path.startswith("spec.template") for path in paths):
         notes.append("The pod template changes, so its pods are replaced as its update strategy allows.")
-    if draft.request.verb is Verb.APPLY and draft.before is not None:
-        notes.append("Fields that the manifest omits are kept, unless they are shown as removed.")
+    if draft.staying:
+        notes += _staying_notes(draft.staying)
     if draft.is_named_later:
         notes.append("The end of its name is chosen when it is created.")
     if draft.new is None and (finalizers := dig(draft.old, "metadata", "finalizers")):
         notes.append(f"It remains until these finalizers have finished: {', '.join(finalizers)}.")
     return notes
+
+
+def _staying_notes(paths: tuple[str, ...]) -> list[str]:
+    """Spread the names over several notes, because a page cuts a long one."""
+    others = len(paths) - STAYING_FIELDS_MAX
+    listed = ", ".join(paths[:STAYING_FIELDS_MAX]) + (f" and {others} more" if others > 0 else "")
+    first, *rest = textwrap.wrap(listed, _NOTE_LIST_CHARS_MAX, break_on_hyphens=False)
+    notes = [f"The manifest omits these fields, but they stay unless a patch removes them: {first}"]
+    return notes + [f"These stay too: {line}" for line in rest]
 
 
 def kept_note(dependents: Dependents) -> str:

@@ -7,11 +7,12 @@ import re
 from copy import deepcopy
 from typing import Any, Final
 
-from adapters._kubernetes._fields import ALLOCATED, Object, dig
+from adapters._kubernetes._fields import ALLOCATED, Object, child_path, dig
 from adapters._kubernetes._kinds import Kind
 from adapters._kubernetes._secrets import without_values
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED_PATH: Final = child_path("metadata.annotations", LAST_APPLIED)
 SERVER_METADATA: Final = ("uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink")
 _CONTROLLER_ANNOTATION: Final = re.compile(
     r"(deployment|pv|volume|endpoints|control-plane\.alpha)\.kubernetes\.io/.*|deprecated\.daemonset\.template\.generation"
@@ -59,6 +60,16 @@ def recreatable(kind: Kind, content: Object) -> Object:
         _drop(metadata.get("labels"), *_JOB_LABELS)
         _drop(dig(content, "spec", "template", "metadata", "labels"), *_JOB_LABELS)
     return content
+
+
+def with_record_of(source: Object, content: Object) -> Object:
+    """Return the content with kubectl's last-applied record as `source` has it."""
+    annotations = dict(content["metadata"].get("annotations") or {})
+    annotations.pop(LAST_APPLIED, None)
+    if (record := dig(source, "metadata", "annotations", LAST_APPLIED)) is not None:
+        annotations[LAST_APPLIED] = record
+    metadata = {key: value for key, value in content["metadata"].items() if key != "annotations"}
+    return content | {"metadata": metadata | ({"annotations": annotations} if annotations else {})}
 
 
 def without_addresses(service: Object) -> Object:

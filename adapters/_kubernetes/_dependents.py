@@ -102,14 +102,20 @@ async def _list_all(api: Api, namespace: str) -> tuple[dict[str, Dependent], tup
 
 
 async def _list_kind(api: Api, kind: Kind, namespace: str) -> tuple[list[Dependent], bool]:
-    found: list[Dependent] = []
+    items, is_complete = await list_metadata(api, kind, namespace)
+    return [_dependent(kind, item) for item in items], is_complete
+
+
+async def list_metadata(api: Api, kind: Kind, namespace: str) -> tuple[list[Object], bool]:
+    """Return the metadata of a kind's objects, except those being deleted, and whether the list is complete."""
+    found: list[Object] = []
     query = {"limit": str(PAGE_SIZE)}
     for _ in range(PAGES_MAX):
         page = await api.read_if_possible(kind.path(namespace), query, _METADATA_ONLY)
         if page is None:
             break
         items = page.get("items") or ()
-        found += [_dependent(kind, item) for item in items if not item["metadata"].get("deletionTimestamp")]
+        found += [item for item in items if not item["metadata"].get("deletionTimestamp")]
         if not (token := page["metadata"].get("continue")):
             return found, True
         query["continue"] = token

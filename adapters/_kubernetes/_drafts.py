@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 from adapters._kubernetes._api import Api
-from adapters._kubernetes._content import expected, signed, visible
+from adapters._kubernetes._content import expected, signed, visible, with_record_of
 from adapters._kubernetes._fields import ALLOCATED, Difference, Object, differences, dig, digest, fields_of
 from adapters._kubernetes._kinds import DEFINITION, Address, Kind, defined_kinds
 from adapters._kubernetes._requests import MANAGER, Request
+from adapters._kubernetes.edits import comparable, without_replicas
 from execution.api._connector import Call
 from execution.api.model import Rejected
 from execution.core._changes import ChangeAction
@@ -35,6 +37,10 @@ class Draft:
         waits: An object of that name is being deleted, and must be gone first.
         fallback: What to send instead if an address in the request is taken.
         dropped: The requested fields that the cluster will not store.
+        manifest: The manifest that the write applies to an existing object.
+        staying: The fields that stay although that manifest omits them.
+        updates_record: It also updates kubectl's copy of the last manifest, which is not shown as a change.
+        former_owners: For an undo, the managedFields from before the original write.
     """
 
     address: Address
@@ -49,6 +55,10 @@ class Draft:
     waits: bool = False
     fallback: Request | None = None
     dropped: tuple[str, ...] = ()
+    manifest: Object | None = None
+    staying: tuple[str, ...] = ()
+    updates_record: bool = False
+    former_owners: tuple[Object, ...] = ()
 
     @property
     def action(self) -> ChangeAction:
@@ -64,11 +74,21 @@ class Draft:
     @cached_property
     def new(self) -> Object | None:
         """The visible content after the write."""
-        return self.after and expected(self.address.kind, self.before, self.after, self.request.body)
+        new = self.after and expected(self.address.kind, self.before, self.after, self.request.body)
+        if new and self.old and self.updates_record and self.address.kind.is_secret:
+            return with_record_of(self.old, new)  # both are hidden
+        return new
+
+    @cached_property
+    def shown(self) -> Object | None:
+        """The same without the update of kubectl's record, which only repeats the other changes."""
+        if self.old and self.new and self.updates_record:
+            return with_record_of(self.old, self.new)
+        return self.new
 
     @cached_property
     def changed_fields(self) -> list[Difference]:
-        return list(differences(self.old, self.new)) if self.old and self.new else []
+        return list(differences(self.old, self.shown)) if self.old and self.shown else []
 
     @property
     def changes_nothing(self) -> bool:
@@ -77,6 +97,22 @@ class Draft:
     @property
     def state(self) -> Object:
         """What the approval signs besides `pin`. For a new object it is the manifest, which is known in advance."""
+        return self._state(self.new, self._guarded)
+
+    @property
+    def former_state(self) -> Object:
+        """The state as release 0.4.0 computed it, which the commands that it accepted still have."""
+        return self._state(self.shown, partial(signed, self.address.kind))
+
+    def _guarded(self, content: Object) -> Object:
+        """Return the content whose change stops the write. An autoscaler may change `replicas` at any time."""
+        content = comparable(self.address.kind, content)
+        if any(each.path == "spec.replicas" for each in self.changed_fields):
+            return content
+        is_idle_deletion = self.after is None and dig(content, "spec", "replicas") == 0
+        return content if is_idle_deletion else without_replicas(content)
+
+    def _state(self, new: Object | None, guarded: Callable[[Object], Object]) -> Object:
         kind = self.address.kind
         path = kind.path(self.address.namespace) if self.is_named_later else self.address.path
         state = {"action": str(self.action), "path": path}
@@ -86,8 +122,8 @@ class Draft:
                 manifest["metadata"]["name"] = ALLOCATED
             return state | {"after": digest(manifest)}
         return state | {
-            "before": digest(signed(kind, self.old)),
-            "after": digest(self.new and signed(kind, self.new)),
+            "before": digest(guarded(self.old)),
+            "after": digest(new and guarded(new)),
             "shown": digest(fields_of(self.changed_fields)),
         }
 

@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from adapters._kubernetes._consequences import is_final_removal, is_too_large_to_save
@@ -21,6 +21,10 @@ from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import OutcomeUnknown
 from adapters._kubernetes.dropped_fields import report_dropped
+from adapters._kubernetes.handover import Handover, handover_of, saved_handover, settled
+from adapters._kubernetes.handover_requests import as_single_request, hand_over
+from adapters._kubernetes.managed_fields import entries_of
+from adapters._kubernetes.omitted_fields import staying_fields
 from adapters._kubernetes.startups import startup_of
 from execution.api._connector import Preview
 from execution.api.model import Rejected, Result, Unavailable
@@ -30,6 +34,10 @@ POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
 DEFINITION_WAIT_S: Final = 15.0
 _BUSY: Final = "The object keeps changing between Remit's read and its request."
+_NOT_HANDED_OVER: Final = (
+    "Remit still owns the fields that it set, so another tool's next deployment may fail. "
+    "`remit doctor` gives the repair."
+)
 
 
 @dataclass(frozen=True)
@@ -54,9 +62,11 @@ class Operation:
         if call.original is not None and is_container and dependents.lasting:
             message = f"Deleting {draft.address} would also delete {dependents.lasting[0]}, which was added since."
             raise Rejected(self.changed, message)
+        draft = replace(draft, staying=tuple(await staying_fields(call.client, draft)))
         preview = await preview_of(call, draft, dependents)
-        record(call, draft)
-        return replace(preview, startup=startup_of(call, draft))
+        record(call, replace(draft, after=settled(draft)))
+        former_state = preview.state | {"object": draft.former_state}
+        return replace(preview, startup=startup_of(call, draft), former_state=former_state)
 
     async def save(self, call: KubeCall) -> Object:
         draft = await self._approved_draft(call)
@@ -65,21 +75,32 @@ class Operation:
         saved |= {"manager": draft.request.manager, "is_final_removal": is_final_removal(draft)}
         if draft.before is not None:
             saved["identity"] = identity(draft.before)
-        return saved if is_too_large_to_save(draft) else saved | {"before": draft.old, "after": draft.new}
+        if handover := handover_of(draft):
+            saved["handover"] = asdict(handover)
+        if is_too_large_to_save(draft):
+            return saved
+        return saved | {"before": draft.old, "after": draft.new, "owners": entries_of(draft.before)}
 
     async def apply(self, call: KubeCall) -> Result:
+        if call.is_resend and saved_handover(call.saved) and (result := await _complete(call)):
+            return result
         try:
             return await self._send(call)
         except Rejected:
             # An earlier attempt may have landed after the lookup, and be the very change that stops this one.
-            if call.is_resend and (result := await self.lookup(call)):
+            if call.is_resend and (result := await _complete(call)):
                 return result
             raise
 
     async def lookup(self, call: KubeCall) -> Result | None:
-        address = await address_of(call) if call.original is None else await original_address(call)
-        live = await call.client.read(address.path)
-        return result_of(call, address, live) if has_landed(call, address, live) else None
+        address, live = await _read_target(call)
+        if not has_landed(call, address, live):
+            return None
+        result = result_of(call, address, live)
+        handover = saved_handover(call.saved)
+        if live is None or handover is None or handover.is_complete(live):
+            return result
+        return replace(result, data={**result.data, "unfinished": _NOT_HANDED_OVER})
 
     async def _send(self, call: KubeCall) -> Result:
         for _ in range(TRIES_MAX):
@@ -89,11 +110,13 @@ class Operation:
                 return report_dropped(result_of(call, address, draft.before), draft)
             if draft.waits and await _wait_until_gone(call, address, DELETION_WAIT_S):
                 raise Rejected("terminating", f"The old {address} is still being deleted.")
-            response = await draft.request.write(call.client, address, draft.before)
+            handover = handover_of(draft)
+            request = handover and await as_single_request(call.client, draft, handover)
+            response = await (request or draft.request).write(call.client, address, draft.before)
             if draft.fallback and response.status == 422 and b"already allocated" in response.body:
                 response = await draft.fallback.write(call.client, address, None)
             if response.status in (200, 201, 202):
-                return await _finish(call, draft, json.loads(response.body))
+                return await _finish(call, draft, handover, json.loads(response.body))
             if not 400 <= response.status < 500 or response.status == 408:
                 raise OutcomeUnknown(f"http_{response.status}")
             if response.status != 409:
@@ -108,7 +131,8 @@ class Operation:
 
     async def _approved_draft(self, call: KubeCall) -> Draft:
         draft = await self._fresh_draft(call)
-        if (draft.state, draft.pin) != (call.approved["object"], call.approved.get("pin")):
+        is_as_approved = call.approved["object"] in (draft.state, draft.former_state)
+        if not is_as_approved or draft.pin != call.approved.get("pin"):
             raise Rejected(self.changed, f"{draft.address} has changed since the approval, so nothing was written.")
         return draft
 
@@ -121,7 +145,32 @@ async def original_address(call: KubeCall) -> Address:
     return call.client.address(kind, data["namespace"], data["name"])
 
 
-async def _finish(call: KubeCall, draft: Draft, response: Object) -> Result:
+async def _read_target(call: KubeCall) -> tuple[Address, Object | None]:
+    address = await address_of(call) if call.original is None else await original_address(call)
+    return address, await call.client.read(address.path)
+
+
+async def _complete(call: KubeCall) -> Result | None:
+    """Make the handover of a write that an earlier attempt has stored. Returns None if no attempt has."""
+    address, live = await _read_target(call)
+    if not has_landed(call, address, live):
+        return None
+    return await _handed_over(call, address, saved_handover(call.saved), live)
+
+
+async def _handed_over(call: KubeCall, address: Address, handover: Handover | None, stored: Object | None) -> Result:
+    """Make the handover, and return the write's result. The write has succeeded even if the cluster refuses this."""
+    if handover is None or stored is None:
+        return result_of(call, address, stored)
+    try:
+        stored = await hand_over(call.client, address, handover, stored)
+    except Rejected as refused:
+        result = result_of(call, address, stored)
+        return replace(result, data={**result.data, "unfinished": f"{_NOT_HANDED_OVER} {refused.message[:500]}"})
+    return result_of(call, address, stored)
+
+
+async def _finish(call: KubeCall, draft: Draft, handover: Handover | None, response: Object) -> Result:
     """Give the next call of a plan a settled state. The write has succeeded, so no failure here may deny that."""
     stored: Object | None = response
     with suppress(Rejected, Unavailable):
@@ -130,7 +179,7 @@ async def _finish(call: KubeCall, draft: Draft, response: Object) -> Result:
             stored = stored and await _wait_until_gone(call, draft.address, SETTLE_S)
         elif draft.address.kind.label == DEFINITION:
             await _wait_until_served(call, response)
-    return result_of(call, draft.address, stored)
+    return await _handed_over(call, draft.address, handover, stored)
 
 
 async def _wait_until_gone(call: KubeCall, address: Address, wait_s: float) -> Object | None:

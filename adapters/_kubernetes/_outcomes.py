@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from adapters._kubernetes._content import signed, visible
+from adapters._kubernetes._content import visible
 from adapters._kubernetes._drafts import KubeCall, identity, is_written_by
-from adapters._kubernetes._fields import MISSING, Object, Overlap, carry_over, differences, dig, digest, matches
+from adapters._kubernetes._fields import MISSING, Object, Overlap, carry_over, differences, dig, matches
 from adapters._kubernetes._kinds import Address, Kind
 from adapters._kubernetes._requests import MANAGER
 from adapters._kubernetes._rollouts import rollout_state
 from adapters._kubernetes._secrets import holds_values
+from adapters._kubernetes.edits import comparable, is_autoscaled, state_digests, without_replicas
 from execution.api.model import Conflict, Result
 from execution.core._changes import ChangeAction
 
@@ -65,8 +66,10 @@ def _differing_fields(call: KubeCall, kind: Kind, live: Object) -> list[str]:
     after = dig(call.saved, "after")
     if after is None:
         return []
-    approved = signed(kind, after)
-    stored = signed(kind, _content(call, kind, live))
+    approved = comparable(kind, after)
+    stored = comparable(kind, _content(call, kind, live))
+    if is_autoscaled(live) or dig(call.saved, "before", "spec", "replicas") == dig(after, "spec", "replicas"):
+        approved, stored = without_replicas(approved), without_replicas(stored)
     if matches(approved, stored):
         return []
     found = differences(approved, stored)
@@ -94,7 +97,7 @@ def _is_changed(call: KubeCall, kind: Kind, live: Object) -> bool:
     if not _has_sent_values(call, kind, live):
         return False
     if dig(call.saved, "after") is None:
-        return bool(state["before"] != state["after"] == digest(signed(kind, content)))
+        return state["before"] != state["after"] and state["after"] in state_digests(kind, content)
     try:
         return matches(carry_over(call.saved["before"], call.saved["after"], content), content)
     except Overlap:
@@ -108,4 +111,4 @@ def _is_untouched(call: KubeCall, kind: Kind, live: Object) -> bool:
     if metadata["resourceVersion"] == saved.get("resourceVersion"):
         return True
     is_same_generation = kind.has_status and metadata.get("generation") == saved.get("generation")
-    return is_same_generation and digest(signed(kind, visible(kind, live))) == call.approved["object"]["before"]
+    return is_same_generation and call.approved["object"]["before"] in state_digests(kind, visible(kind, live))

@@ -2,77 +2,91 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from typing import Final
 
 from adapters._kubernetes._api import Api
+from adapters._kubernetes._content import LAST_APPLIED_PATH
 from adapters._kubernetes._drafts import Draft
-from adapters._kubernetes._fields import Object, child_path, dig
-from adapters._kubernetes._requests import MANAGER
+from adapters._kubernetes._fields import MISSING
+from adapters._kubernetes.deployers import (
+    HELM_RELEASE,
+    KUBECTL,
+    MARKS,
+    has_record,
+    is_applied_by_others,
+    is_remit,
+    manifest_owner,
+    marks_of,
+    program_of,
+)
+from adapters._kubernetes.managed_fields import Path, entries_of, owned_paths, path_text, value_at
 
 PATHS_MAX: Final = 5
-_PROGRAMS: Final = {"helm": "Helm", "argocd": "Argo CD", "kustomize-controller": "Flux", "helm-controller": "Flux"}
-_MARKS: Final = {
-    "meta.helm.sh/release-name": "Helm manages it in release {}. The next upgrade may reverse this.",
-    "argocd.argoproj.io/tracking-id": "Argo CD manages it in application {}. The next sync may reverse this.",
-    "argocd.argoproj.io/instance": "Argo CD manages it in application {}. The next sync may reverse this.",
-    "kustomize.toolkit.fluxcd.io/name": "Flux manages it in Kustomization {}. The next sync may reverse this.",
-}
 
 
 async def ownership_notes(api: Api, draft: Draft) -> list[str]:
     if draft.old is None:
         return []
     metadata = draft.old["metadata"]
-    marks = (metadata.get("labels") or {}) | (metadata.get("annotations") or {})
-    notes = [note.format(marks[key].partition(":")[0]) for key, note in _MARKS.items() if key in marks]
-    if marks.get("app.kubernetes.io/managed-by") == "Helm" and "meta.helm.sh/release-name" not in marks:
+    marks = marks_of(draft.old)
+    notes = [note.format(marks[key].partition(":")[0]) for key, note in MARKS.items() if key in marks]
+    if marks.get("app.kubernetes.io/managed-by") == "Helm" and HELM_RELEASE not in marks:
         notes.append("Its labels say that Helm manages it. The next upgrade may reverse this.")
     for owner in metadata.get("ownerReferences") or ():
         if owner.get("controller"):
             notes.append(f"{owner['kind']} {owner['name']} controls it, and may reverse this.")
-    notes += _takeovers(draft)
+    is_applied = has_record(draft.old) or KUBECTL in owned_paths(entries_of(draft.before))
+    if is_applied and not marks.keys() & MARKS.keys():
+        notes.append("It was deployed with kubectl apply. The next apply of its file may reverse this.")
+    notes += _kept_fields(draft)
+    if not draft.former_owners:
+        notes += _lasting_additions(draft)
     if any(each.path == "spec.replicas" for each in draft.changed_fields):
         notes += await _autoscalers(api, draft)
     return list(dict.fromkeys(notes))
 
 
-def _takeovers(draft: Draft) -> Iterator[str]:
-    """A manager loses the fields whose values change. For a Secret, that would tell whether a value was guessed."""
-    if draft.before is None or draft.after is None or draft.address.kind.is_secret:
+def _kept_fields(draft: Draft) -> Iterator[str]:
+    """Name the owners of the changed fields. For a Secret, that would tell whether a value was guessed."""
+    if draft.address.kind.is_secret or not entries_of(draft.after):
         return
-    if not dig(draft.after, "metadata", "managedFields"):
+    afterwards = owned_paths(entries_of(draft.after))
+    changed: dict[str, set[str]] = {}
+    for owner, paths in owned_paths(entries_of(draft.before)).items():
+        lost = {path_text(path) for path in paths - afterwards.get(owner, set()) if not _is_removed(draft, path)}
+        if not is_remit(owner.manager):
+            changed.setdefault(owner.manager, set()).update(lost - {LAST_APPLIED_PATH})
+    for manager, names in changed.items():
+        if names:
+            program = program_of(manager)
+            name = f'{program} (field manager "{manager}")' if program else f'Field manager "{manager}"'
+            yield f"{name} has set {_listed(sorted(names))}, and can set it again."
+
+
+def _is_removed(draft: Draft, path: Path) -> bool:
+    return value_at(draft.after, path) is MISSING
+
+
+def _lasting_additions(draft: Draft) -> Iterator[str]:
+    """A deployment removes only the fields that an earlier deployment has set."""
+    assert draft.before is not None
+    if not (has_record(draft.before) or is_applied_by_others(draft.before)):
         return
-    afterwards = _owned_paths(draft.after)
-    for manager, paths in _owned_paths(draft.before).items():
-        lost = sorted(paths - afterwards.get(manager, set()))
-        if lost and manager.partition("-undo-")[0] != MANAGER:
-            program = _PROGRAMS.get(manager) or _PROGRAMS.get(manager.partition("-")[0])
-            owner = f'{program} (field manager "{manager}")' if program else f'field manager "{manager}"'
-            more = f" and {len(lost) - PATHS_MAX} more fields" if len(lost) > PATHS_MAX else ""
-            yield f"This takes {', '.join(lost[:PATHS_MAX])}{more} over from {owner}."
+    if draft.updates_record or (draft.manifest is not None and manifest_owner(draft.before)):
+        return
+    added = [each.path for each in draft.changed_fields if each.before is MISSING]
+    if not added:
+        return
+    note = f"The next deployment may keep what this adds: {_listed(added)}."
+    if has_record(draft.before) and any(each.after is MISSING for each in draft.changed_fields):
+        note += " It fails if that contradicts a field that it restores."
+    yield note
 
 
-def _owned_paths(stored: Object) -> dict[str, set[str]]:
-    owned: dict[str, set[str]] = {}
-    for entry in dig(stored, "metadata", "managedFields") or ():
-        owned.setdefault(entry.get("manager", ""), set()).update(_paths(entry.get("fieldsV1") or {}, ""))
-    return owned
-
-
-def _paths(fields: Object, path: str) -> Iterator[str]:
-    for member, children in fields.items():
-        prefix, _, text = member.partition(":")
-        if prefix == "f":
-            inner = child_path(path, text)
-        elif prefix == "k":
-            key, value = next(iter(json.loads(text).items()))
-            inner = f"{path}[{key}={value}]"
-        else:
-            inner = f"{path}[{text}]"
-        if member != ".":
-            yield from _paths(children, inner) if children else (inner,)
+def _listed(paths: list[str]) -> str:
+    more = f" and {len(paths) - PATHS_MAX} more fields" if len(paths) > PATHS_MAX else ""
+    return ", ".join(paths[:PATHS_MAX]) + more
 
 
 async def _autoscalers(api: Api, draft: Draft) -> list[str]:

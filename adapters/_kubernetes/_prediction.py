@@ -10,8 +10,9 @@ import json
 from copy import deepcopy
 from typing import Any
 
-from adapters._kubernetes._fields import Object, dig, matches
-from adapters._kubernetes._requests import MANAGER, Request, Verb
+from adapters._kubernetes._fields import ITEM_KEYS, Object, dig, matches
+from adapters._kubernetes._requests import Request, Verb
+from adapters._kubernetes.managed_fields import find_member
 from execution.api.model import Rejected
 
 
@@ -21,7 +22,7 @@ def predict(current: Object, request: Request) -> Object:
     result = deepcopy(current)
     try:
         if request.verb is Verb.APPLY:
-            applied = [each for each in entries if (each["manager"], each["operation"]) == (MANAGER, "Apply")]
+            applied = [each for each in entries if (each["manager"], each["operation"]) == (request.manager, "Apply")]
             others = [each for each in entries if each not in applied]
             _prune(result, request.body, _field_tree(applied), _field_tree(others))
         if request.verb is Verb.JSON:
@@ -47,28 +48,13 @@ def _field_tree(entries: list[Object]) -> Object:
     return tree
 
 
-def _find(container: Any, member: str) -> Any:
-    """Return the key or index of a member of managedFields, or None."""
-    prefix, _, text = member.partition(":")
-    if prefix == "f":
-        return text if isinstance(container, dict) and text in container else None
-    if prefix not in ("k", "v") or not isinstance(container, list):
-        return None
-    wanted = json.loads(text)
-    for index, item in enumerate(container):
-        # A manifest may omit a key that has a default, such as a port's protocol.
-        if item == wanted if prefix == "v" else all(item.get(key, wanted[key]) == wanted[key] for key in wanted):
-            return index
-    return None
-
-
 def _prune(current: Any, manifest: Any, applied: Object, others: Object) -> None:
     """Remove what Remit applied before, the manifest omits, and no one else owns."""
     for member, children in applied.items():
-        place = _find(current, member)
+        place = find_member(current, member)
         if place is None:
             continue
-        sent = _find(manifest, member)
+        sent = find_member(manifest, member)
         is_shared = "." in others.get(member, {}) if member.startswith("k:") else member in others
         if sent is None and not is_shared and member != "f:metadata":
             del current[place]
@@ -78,7 +64,7 @@ def _prune(current: Any, manifest: Any, applied: Object, others: Object) -> None
 
 def _merge(current: Any, patch: Any, tree: Object | None, verb: Verb) -> Any:
     if isinstance(patch, list) and isinstance(current, list) and verb is not Verb.MERGE:
-        return _merge_lists(current, patch, tree or {}, verb)
+        return _merge_lists(current, patch, _guessed_tree(current) if tree is None else tree, verb)
     if not isinstance(patch, dict):
         return patch
     directives = {key: patch[key] for key in patch if key.startswith("$") and verb is Verb.STRATEGIC}
@@ -100,6 +86,12 @@ def _merge(current: Any, patch: Any, tree: Object | None, verb: Verb) -> Any:
     return merged
 
 
+def _guessed_tree(items: list[Any]) -> Object:
+    """Return the members of a list that has no owner. Most lists whose items have names are merged by them."""
+    key = next((key for key in ITEM_KEYS if all(dig(item, key) for item in items)), None)
+    return {f"k:{json.dumps({key: item[key]})}": {} for item in items} if key else {}
+
+
 def _merge_lists(current: list[Any], patch: list[Any], tree: Object, verb: Verb) -> list[Any]:
     member = next((member for member in tree if member.startswith(("k:", "v:"))), None)
     if member is None or {"$patch": "replace"} in patch:
@@ -114,7 +106,7 @@ def _merge_lists(current: list[Any], patch: list[Any], tree: Object, verb: Verb)
     sent: list[tuple[int | None, Any]] = []
     touched = set()
     for item in patch:
-        index = _find(current, member_of(item))
+        index = find_member(current, member_of(item))
         touched.add(index)
         if dig(item, "$patch") != "delete":
             old = None if index is None else current[index]

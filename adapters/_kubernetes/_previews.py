@@ -57,7 +57,7 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
     if draft.pin is not None:
         state["pin"] = draft.pin
     if draft.changes_nothing:
-        outcome = "stays as it is" if draft.dropped else "is already as requested"
+        outcome = "stays as it is" if draft.dropped or draft.staying else "is already as requested"
         notes = (f"{draft.address} {outcome}, so nothing is written.", *effect_notes(draft))
         return Preview(
             ChangeList(notes=notes),
@@ -79,7 +79,7 @@ async def _change_list(call: KubeCall, draft: Draft, dependents: Dependents) -> 
     managed = managed_objects(draft)
     irreversible = await _why_final(call, draft, dependents, managed)
     traffic = await traffic_after(call, draft)
-    diff = ItemDiff.of(draft.old, draft.new) if draft.action is ChangeAction.CHANGE else ItemDiff()
+    diff = ItemDiff.of(draft.old, draft.shown) if draft.action is ChangeAction.CHANGE else ItemDiff()
     dangers = [*managed.dangers, *traffic.dangers, *content_dangers(draft)]
     caution, others = _caution([*dangers, *removals(diff)])
     if call.original is not None:  # the summary of an undo shows no cautions

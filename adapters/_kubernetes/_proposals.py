@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
@@ -15,7 +16,9 @@ from adapters._kubernetes._prediction import predict
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes._secrets import check_write
 from adapters._kubernetes.cron_jobs import job_from_cron_job
+from adapters._kubernetes.deployers import has_record
 from adapters._kubernetes.dropped_fields import with_dropped_fields
+from adapters._kubernetes.manifest_requests import creation_request, update_requests
 from adapters._kubernetes.passwords import check_masked_write
 from adapters._kubernetes.revisions import revision_to_restore
 from execution.api.model import Rejected
@@ -43,10 +46,10 @@ async def _draft_manifest(call: KubeCall) -> Draft:
     notes: tuple[str, ...] = ()
     if call.args.run_cronjob:
         manifest, notes = await job_from_cron_job(call, manifest)
-    request = Request(Verb.APPLY, manifest)
+    request = creation_request(manifest)
     live, before, earlier = await starting_point(call, address)
     if before is not None and not dig(before, "metadata", "deletionTimestamp"):
-        return await _draft_change(call, address, request, live, before, earlier)
+        return await _draft_update(call, address, manifest, live, before, earlier)
     if before is not None and _is_stuck(call, before):
         raise _terminating(address, before)
     if address.kind.is_secret:
@@ -154,6 +157,27 @@ def _through_subresource(kind: Kind, subresource: str) -> Kind:
     if subresource == "status" and kind.has_status:
         return replace(kind, has_status=False)
     raise Rejected("unsupported_kind", f'{kind.label} has no subresource "{subresource}". Patch the object itself.')
+
+
+async def _draft_update(
+    call: KubeCall, address: Address, manifest: Object, live: Object | None, before: Object, earlier: Draft | None
+) -> Draft:
+    """Draft a manifest for an existing object, in the first way that the cluster accepts."""
+    if address.kind.is_secret:
+        check_write(manifest, before, null_removes=False)
+    refusals = []
+    async with aclosing(update_requests(call.client, address.kind, manifest, before)) as requests:
+        async for request in requests:
+            try:
+                draft = await _draft_change(call, address, request, live, before, earlier)
+            except Rejected as refusal:
+                if refusal.code != "invalid":
+                    raise
+                refusals.append(refusal)
+            else:
+                updates_record = has_record(before) and request.verb is not Verb.APPLY
+                return replace(draft, manifest=manifest, updates_record=updates_record)
+    raise refusals[0]
 
 
 async def _draft_change(

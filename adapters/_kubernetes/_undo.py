@@ -5,13 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from adapters._kubernetes._content import recreatable, signed, visible, without_addresses
+from adapters._kubernetes._arguments import ApplyArguments
+from adapters._kubernetes._content import LAST_APPLIED, recreatable, visible, with_record_of, without_addresses
 from adapters._kubernetes._drafts import RESTORED_BY, Draft, KubeCall, identity, starting_point
 from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes._fields import Object, Overlap, carry_over, differences, dig, matches
 from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._operations import original_address
 from adapters._kubernetes._requests import Request, Verb, replacement
+from adapters._kubernetes.edits import comparable, controller_annotations, is_autoscaled, without_replicas
 from execution.api.model import Rejected
 
 CHANGED_SINCE: Final = "changed_since"
@@ -37,14 +39,24 @@ async def draft_undo(call: KubeCall) -> Draft:
     if saved["before"] is None:
         _require_as_created(call, address, current)
         return Draft(address=address, request=Request(Verb.DELETE), before=current, after=None, pin=pin)
+    updates_record = isinstance(call.args, ApplyArguments)
+    left, target, now = saved["after"], saved["before"], visible(address.kind, current)
+    if updates_record and _record(left) != _record(now):  # kubectl has applied a file since, and its record stays
+        target = with_record_of(left, target)
     try:
-        content = carry_over(saved["after"], saved["before"], visible(address.kind, current))
+        content = carry_over(left, target, now)
     except Overlap as overlap:
         raise _changed(address, f"was changed at {overlap.path}") from None
     request = replacement(address, current, content)
     after = content | {"metadata": _server_metadata(current) | content["metadata"]}
     draft = Draft(address=address, request=request, before=current, after=after, pin=pin)
+    draft = replace(draft, updates_record=updates_record, former_owners=tuple(saved.get("owners", ())))
     return await (dry_run_in_plan(call, draft, live) if earlier else dry_run(call, draft, live))
+
+
+def _record(content: Object) -> str | None:
+    record: str | None = dig(content, "metadata", "annotations", LAST_APPLIED)
+    return record
 
 
 def _server_metadata(stored: Object) -> Object:
@@ -59,8 +71,11 @@ def _require_as_created(call: KubeCall, address: Address, current: Object) -> No
         if current["metadata"]["resourceVersion"] != call.original.result.version:
             raise _changed(address, "was changed")
         return
-    created = signed(kind, call.original.saved["after"])
-    content = signed(kind, visible(kind, current))
+    reported = controller_annotations(current)
+    created = comparable(kind, call.original.saved["after"], ignored_annotations=reported)
+    content = comparable(kind, visible(kind, current), ignored_annotations=reported)
+    if is_autoscaled(current) or dig(call.args.body(), "spec", "replicas") is None:
+        created, content = without_replicas(created), without_replicas(content)
     if not matches(created, content):
         paths = (each.path for each in differences(created, content) if not matches(each.before, each.after))
         raise _changed(address, f"was changed at {next(paths, 'one of its fields')}")
@@ -72,6 +87,7 @@ async def _recreate(call: KubeCall, address: Address, live: Object | None) -> Dr
     content = recreatable(address.kind, saved["before"])
     request = Request(Verb.POST, content, manager=RESTORED_BY + saved["identity"])
     draft = Draft(address=address, request=request, before=None, after=content, pin=saved["identity"], waits=bool(live))
+    draft = replace(draft, former_owners=tuple(saved.get("owners", ())))
     if address.kind.label != "Service":
         draft = replace(draft, notes=("The Job runs again.",) if address.kind.label == "Job" else ())
         return await (dry_run_in_plan(call, draft, live) if live else dry_run(call, draft, None))

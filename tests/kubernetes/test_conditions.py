@@ -85,9 +85,11 @@ async def test_a_write_that_is_sent_again_is_recognized(tools, shop, tool, argum
     assert await TOOLS[tool].lookup(call) is None
     statuses = before_first_write(tools, lambda: None)
     result = await TOOLS[tool].apply(call)
+    sent = list(statuses)
     assert await TOOLS[tool].lookup(call) == result
     assert await TOOLS[tool].apply(replace(call, is_resend=True)) == result
-    assert len(statuses) == 1
+    assert statuses == sent
+    assert len(sent) == 1 or "handover" in call.saved
 
 
 async def test_a_lost_write_that_someone_changed_or_reversed_needs_a_person(tools, shop):

@@ -49,7 +49,7 @@ async def test_one_changed_image_is_one_changed_field_whoever_made_the_object(to
         [preview] = tools.previews
         assert fields(preview) == {IMAGE: ("web:1", "web:2")}
         assert owner in notes(preview)
-        assert f"takes {IMAGE} over" in notes(preview)
+        assert f"has set {IMAGE}, and can set it again" in notes(preview)
 
 
 async def test_a_partial_apply_shows_what_it_removes_and_keeps_what_others_set(tools, shop):

@@ -1,0 +1,87 @@
+"""`kill -9` or a failure between a write and the request that returns its fields to their owners.
+
+By default, one deployment tool and one write are tried. `make test-full` tries all.
+"""
+
+import pytest
+
+from tests.connectors import call
+from tests.kubernetes.deployers import DEPLOYERS, application, assert_deployed
+from tests.kubernetes.shop import containers
+from tests.kubernetes.test_faults import gateway, proxy, worker  # noqa: F401
+from tests.sampling import sampled
+from tests.testbeds.fault_proxy import Armed, Fault
+
+WEB = {"kind": "deploy", "name": "web"}
+HOTFIX = {"name": "web", "image": "web:hotfix", "workingDir": "/tmp"}
+
+
+def hotfix_manifest():
+    web, _ = application(7)
+    web["spec"]["template"]["spec"]["containers"][0] |= HOTFIX
+    return web
+
+
+WRITES = {
+    "patch": WEB | {"patch": containers(HOTFIX)},
+    "apply": {"manifest": hotfix_manifest()},
+    "delete": WEB,
+}
+GRID = [(name, tool) for name in DEPLOYERS for tool in WRITES]
+
+
+@pytest.fixture
+def desk(shop, tmp_path, limited_token, proxy):  # noqa: F811
+    desk = shop.home(tmp_path / "home", limited_token, server=proxy.url)
+    desk.rewrite("[engine]", "[engine]\nlease_s = 2.0\nrenew_s = 0.5")
+    return desk
+
+
+def remit_owns_fields(shop):
+    stored = shop.get("deployments", "web") or {"metadata": {"managedFields": []}}
+    return any(
+        each["manager"].startswith("remit") and "f:spec" in each["fieldsV1"]
+        for each in stored["metadata"]["managedFields"]
+    )
+
+
+@pytest.mark.parametrize(("name", "tool"), sampled(GRID[:1], full=GRID))
+async def test_a_killed_worker_leaves_no_field_with_remit(desk, shop, proxy, worker, tmp_path, name, tool):  # noqa: F811
+    deployer = DEPLOYERS[name](shop, tmp_path)
+    deployer.deploy(1)
+
+    async def approve_and_kill(agent, waiting):
+        proxy.expect({1: Armed(fault=Fault.DELAY_BEFORE, match="", meanwhile=worker.kill)})
+        await agent.desk.approve(waiting)
+        await worker.restart_once_killed()
+        done = await agent.settled(waiting)
+        assert (done["state"], remit_owns_fields(shop)) == ("SUCCESS", False), done
+        assert "unfinished" not in str(done)
+        return done
+
+    async with gateway(desk) as agent:
+        done = await approve_and_kill(agent, await agent.propose(f"prod_{tool}", WRITES[tool]))
+        assert tool == "delete" or shop.container()["image"] == "web:hotfix"
+        await approve_and_kill(agent, await agent.propose_undo(done))
+    assert_deployed(shop, 1)
+    deployer.deploy(2)
+    assert_deployed(shop, 2)
+    deployer.roll_back(1)
+    assert_deployed(shop, 1)
+
+
+async def test_a_failed_handover_is_sent_again_in_a_plan_and_in_an_undo(desk, shop, proxy, worker, tmp_path):  # noqa: F811
+    helm = DEPLOYERS["helm"](shop, tmp_path)
+    helm.deploy(1)
+    async with gateway(desk) as agent:
+        calls = [call(f"prod_{tool}", **WRITES[tool]) for tool in ("patch", "delete")]
+        waiting = await agent.plan(*calls)
+        proxy.expect({2: Armed(fault=Fault.ANSWER_BEFORE, match="", status=503)})
+        done = await agent.approve(waiting)
+        assert (done["state"], shop.get("deployments", "web")) == ("SUCCESS", None), done
+        waiting = await agent.propose_undo(done)
+        proxy.expect({2: Armed(fault=Fault.RESET_BEFORE, match="")})
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+    assert_deployed(shop, 1)
+    helm.deploy(2)
+    assert_deployed(shop, 2)
