@@ -83,6 +83,7 @@ async def test_a_person_who_scales_a_created_workload_has_edited_it(tools, shop,
     created = await tools.run("apply", manifest=paused(replicas=1))
     cluster.kubectl("scale", "deploy/web", "--replicas=2", "-n", shop.namespace)
     await assert_changed_since(tools, created)
+    assert shop.replicas() == 2
 
 
 async def test_only_a_persons_annotation_is_an_edit(tools, shop):

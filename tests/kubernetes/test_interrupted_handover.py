@@ -6,12 +6,15 @@ By default, one deployment tool and one write are tried. `make test-full` tries 
 import pytest
 
 from tests.connectors import call
+from tests.kubernetes import test_faults
 from tests.kubernetes.deployers import DEPLOYERS, application, assert_deployed
 from tests.kubernetes.shop import containers
-from tests.kubernetes.test_faults import gateway, proxy, worker  # noqa: F401
+from tests.kubernetes.test_faults import gateway
 from tests.sampling import sampled
 from tests.testbeds.fault_proxy import Armed, Fault
 
+proxy = test_faults.proxy
+worker = test_faults.worker
 WEB = {"kind": "deploy", "name": "web"}
 HOTFIX = {"name": "web", "image": "web:hotfix", "workingDir": "/tmp"}
 
@@ -31,7 +34,7 @@ GRID = [(name, tool) for name in DEPLOYERS for tool in WRITES]
 
 
 @pytest.fixture
-def desk(shop, tmp_path, limited_token, proxy):  # noqa: F811
+def desk(shop, tmp_path, limited_token, proxy):
     desk = shop.home(tmp_path / "home", limited_token, server=proxy.url)
     desk.rewrite("[engine]", "[engine]\nlease_s = 2.0\nrenew_s = 0.5")
     return desk
@@ -46,7 +49,7 @@ def remit_owns_fields(shop):
 
 
 @pytest.mark.parametrize(("name", "tool"), sampled(GRID[:1], full=GRID))
-async def test_a_killed_worker_leaves_no_field_with_remit(desk, shop, proxy, worker, tmp_path, name, tool):  # noqa: F811
+async def test_a_killed_worker_leaves_no_field_with_remit(desk, shop, proxy, worker, tmp_path, name, tool):
     deployer = DEPLOYERS[name](shop, tmp_path)
     deployer.deploy(1)
 
@@ -70,7 +73,7 @@ async def test_a_killed_worker_leaves_no_field_with_remit(desk, shop, proxy, wor
     assert_deployed(shop, 1)
 
 
-async def test_a_failed_handover_is_sent_again_in_a_plan_and_in_an_undo(desk, shop, proxy, worker, tmp_path):  # noqa: F811
+async def test_a_failed_handover_is_sent_again_in_a_plan_and_in_an_undo(desk, shop, proxy, worker, tmp_path):
     helm = DEPLOYERS["helm"](shop, tmp_path)
     helm.deploy(1)
     async with gateway(desk) as agent:

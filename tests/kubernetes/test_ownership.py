@@ -82,6 +82,7 @@ async def test_a_copy_of_a_released_object_is_created_in_helms_name(tools, shop,
     helm.deploy(1)
     copy = (await tools.read("get", **WEB))["object"]
     await tools.plan(("delete", WEB), ("apply", {"manifest": copy}))
+    assert list(owners(shop.get("deployments", "web"))) == [("helm", "Apply")]
     helm.deploy(2)
     assert_deployed(shop, 2)
 
