@@ -13,16 +13,13 @@ from tests.testbeds.postgres_cluster import private_postgres
 
 WIDTH, HEIGHT = 1100, 570
 SHOP = """
-CREATE TABLE subscription (id INTEGER PRIMARY KEY, customer TEXT NOT NULL, plan TEXT NOT NULL, seats INTEGER NOT NULL);
-INSERT INTO subscription VALUES
-  (41, 'Acme', 'starter', 5), (42, 'Globex', 'starter', 2), (57, 'Acme', 'starter', 12), (63, 'Acme', 'trial', 3);
+CREATE TABLE product (id INTEGER PRIMARY KEY, name TEXT NOT NULL, price NUMERIC(8, 2) NOT NULL);
+INSERT INTO product
+SELECT n, (ARRAY['Desk lamp', 'Oak shelf', 'Wool rug', 'Floor lamp', 'Side table'])[n % 5 + 1], 19 + n % 140
+FROM generate_series(1, 5000) n;
 """
-PROPOSAL = {
-    "title": "Move Acme to the team plan, with five more seats each",
-    "statements": [
-        {"sql": "UPDATE subscription SET plan = 'team', seats = seats + 5 WHERE customer = 'Acme'", "rows": 3}
-    ],
-}
+RISE = "UPDATE product SET price = CASE WHEN id IN (1207, 3310, 4488) THEN 0.01 ELSE round(price * 1.1, 2) END"
+PROPOSAL = {"title": "Raise all prices by 10%", "statements": [{"sql": RISE, "rows": 5000}]}
 
 
 async def take(folder, url, picture):

@@ -20,6 +20,7 @@ from adapters._database._row_source import RowSource, TooManyRows
 from adapters._database._rows import Overlay, Row, RowChange, Unknown, pick, triggers_of
 from adapters._database._screening import Screened, writable_column
 from adapters._database._statement import Action
+from adapters._database.review.patterns import Patterns
 from execution.api.model import Rejected
 
 SAMPLE_ROWS: Final = 10
@@ -60,6 +61,7 @@ class Effect:
         counts: If the rows are counted, how many the cascades reach, by table and action.
         has_exact_counts: Whether `counts` covers every cascade.
         reason: Why the rows are unknown.
+        patterns: If the rows are counted for a page, what they have in common.
         updated: The columns that ON CONFLICT DO UPDATE assigns.
         adjusted: The assigned columns in which, as the page says, a trigger may store another value.
         notes: Sentences for the approver.
@@ -79,6 +81,7 @@ class Effect:
     counts: dict[tuple[Table, Action], int] = field(default_factory=dict)
     has_exact_counts: bool = True
     reason: str = ""
+    patterns: Patterns | None = None
     updated: tuple[str, ...] = ()
     adjusted: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
@@ -214,6 +217,9 @@ async def count_rows(derivation: Derivation, rows: int) -> Effect:
     effect = Effect(derivation.screened, derivation.written, rows, Mode.COUNTED)
     digest = SetDigest()
     outcome = SetDigest()
+    sampled = {index * (rows - 1) // (SAMPLE_ROWS - 1) for index in range(SAMPLE_ROWS)}
+    if derivation.source.finds_patterns:
+        effect.patterns = Patterns(derivation.source.dialect)
     found = 0
 
     def collect(change: RowChange) -> None:
@@ -222,8 +228,10 @@ async def count_rows(derivation: Derivation, rows: int) -> Effect:
         if found == 1:
             names = dict.fromkeys((*change.table.visible_key, *change.written) or change.table.visible)
             effect.checked = tuple(name for name in names if not isinstance(change.row[name], Unknown))
-        if found <= SAMPLE_ROWS:
+        if found - 1 in sampled:
             effect.changes.append(change)
+        if effect.patterns:
+            effect.patterns.add(change)
         digest.add(signature(change))
         outcome.add(pick(change.row, effect.checked))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Protocol
 
 from adapters._database import _page
@@ -20,11 +20,13 @@ from adapters._database._screening import screen
 from adapters._database.announcements import announce
 from adapters._database.connection import Database
 from adapters._database.masks_page import Unmasked, unmask
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, list_changes
 from adapters._database.write_checks import WriteChecks
 from adapters._database.write_policies import naming_failed_policies
 from execution.api._connector import Fact, Preview
 from execution.api.model import Rejected
-from execution.core._changes import Change, ChangeAction, ChangeList
+from execution.core._changes import Change, ChangeAction
 
 TRANSACTION_S_MAX: Final = 120.0
 _DELETIONS_ARE_CHECKED: Final = (
@@ -89,14 +91,16 @@ def numbered(index: int, count: int) -> Iterator[None]:
         raise Rejected(error.code, f"Statement {index + 1}: {error.message}") from None
 
 
-async def forecast(database: Database, statements: Sequence[Requested], overlay: Overlay) -> Forecast:
+async def forecast(
+    database: Database, statements: Sequence[Requested], overlay: Overlay, *, for_page: bool = False
+) -> Forecast:
     """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
     catalog = await open_catalog(database)
     earlier = overlay.copy()
     effects = []
     found = []
     async with database.reading(timeout_s(database)) as session:
-        source = RowSource(session, catalog, overlay)
+        source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         checks = WriteChecks(database, source)
         for index, requested in enumerate(statements):
             with numbered(index, len(statements)):
@@ -113,20 +117,22 @@ async def forecast(database: Database, statements: Sequence[Requested], overlay:
     return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier))
 
 
-def describe(found: Forecast, *, is_provisional: bool) -> Preview:
-    """Return what the approver sees."""
-    changes = []
+async def describe(database: Database, found: Forecast, earlier: Overlay) -> Preview:
+    """Return what the approver sees. `earlier` has the changes of a plan's earlier calls."""
+    parts = [_part(*each) for each in zip(found.unmasked.effects, found.obstacles, strict=True)]
+    rows = [change for part in parts for change in part.changes]
+    rows += [change for part in parts if part.patterns for change in part.patterns.examples()]
+    labels = await read_labels(database, found.catalog, found.dialect, rows, earlier)
+    listed = list_changes(parts, labels, is_proposal=True)
     warnings = []
     notes = _page.trigger_notes(found.triggers)
-    sizes = [len(effect.changes) for effect in found.effects]
-    for index, (effect, irreversible) in enumerate(zip(found.unmasked.effects, found.obstacles, strict=True)):
-        share = _page.ENTRIES_MAX // len(sizes) if sum(sizes) > _page.ENTRIES_MAX else _page.ENTRIES_MAX
-        changes += _entries(found.dialect, effect, irreversible, share)
-        warnings += _warnings(effect, f"Statement {index + 1}" if len(sizes) > 1 else "The statement")
+    for index, effect in enumerate(found.effects):
+        warnings += _warnings(effect, f"Statement {index + 1}" if len(parts) > 1 else "The statement")
         notes += effect.notes
         notes += [
             f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
             for table in effect.cascade.guarded
+            if table.is_filtered
         ]
     if suspected := [note for effect in found.effects for note in suspected_deletions(effect)]:
         notes += [*suspected, _DELETIONS_ARE_CHECKED] if found.is_reversible else suspected
@@ -135,27 +141,26 @@ def describe(found: Forecast, *, is_provisional: bool) -> Preview:
         for effect in found.effects
     )
     return Preview(
-        ChangeList(tuple(changes), is_complete, tuple(dict.fromkeys(notes))),
+        replace(listed, is_complete=is_complete, notes=tuple(dict.fromkeys([*notes, *listed.notes]))),
         state=found.state,
         facts=_facts(found.effects),
         warning=" ".join(dict.fromkeys(warnings)),
-        is_provisional=is_provisional,
+        is_provisional=not earlier.is_exact,
     )
 
 
-def _entries(dialect: Dialect, effect: Effect, irreversible: dict[Table, str], room: int) -> list[Change]:
-    own = irreversible.get(effect.table, "")
-    if effect.mode is Mode.LISTED:
-        return _page.entries(dialect, effect.changes, irreversible, room, is_proposal=True)
-    if effect.mode is Mode.UNKNOWN:
-        name = f"{effect.table.label}: {counted(effect.rows)} that cannot be shown"
-        action = _page.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN
-        sql = effect.screened.statement.sql
-        return [Change(kind="row", name=name, action=action, after=sql, irreversible=own, count=max(effect.rows, 1))]
-    entries = [_page.entry(dialect, change, own, is_proposal=True) for change in effect.changes]
-    if rest := effect.rows - len(entries):
-        entries.append(_page.summary(effect.table, effect.action, rest, own, is_rest=True))
-    return entries + [_page.summary(table, action, count, own) for (table, action), count in effect.counts.items()]
+def _part(effect: Effect, irreversible: dict[Table, str]) -> Part:
+    if effect.mode is not Mode.UNKNOWN:
+        return Part(effect.changes, irreversible, effect.patterns, effect.counts)
+    entry = Change(
+        kind="row",
+        name=f"{effect.table.label}: {counted(effect.rows)} that cannot be shown",
+        action=_page.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN,
+        after=effect.screened.statement.sql,
+        irreversible=irreversible.get(effect.table, ""),
+        count=max(effect.rows, 1),
+    )
+    return Part(unknown=entry)
 
 
 def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
@@ -175,8 +180,6 @@ def _warnings(effect: Effect, subject: str) -> list[str]:
         warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
     if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
         warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
-    if _page.has_cut_values(effect.changes):
-        warnings.append("A new value is too long to be shown whole.")
     return warnings
 
 

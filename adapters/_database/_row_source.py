@@ -54,6 +54,7 @@ class RowSource:
     Attributes:
         sees_hidden: It runs as the writer, and its rows have all columns.
         locks: It locks the rows that it reads.
+        finds_patterns: The rows are read for a page, which sums up even those that are too many to keep.
     """
 
     session: Session
@@ -62,6 +63,7 @@ class RowSource:
     sees_hidden: bool = False
     locks: bool = False
     budget: Budget = field(default_factory=Budget)
+    finds_patterns: bool = False
 
     def __post_init__(self) -> None:
         self.dialect: Dialect = SqliteDialect() if self.session.settings.is_sqlite else PostgresqlDialect()

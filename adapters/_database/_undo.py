@@ -18,6 +18,8 @@ from adapters._database.connection import Database
 from adapters._database.connection_session import Session
 from adapters._database.masks_page import page_salt
 from adapters._database.reversal import plan_reversal
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, list_changes
 from adapters._database.side_effects import attribution, leftovers, report
 from adapters._database.side_effects.attribution import Attribution
 from adapters._database.side_effects.model import Counts
@@ -47,10 +49,11 @@ async def preview(call: Call[Any, Database]) -> Preview:
     call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
     changes = reversal.changes
     triggers = triggers_of(changes)
-    entries = _page.entries(source.dialect, changes, {}, _page.ENTRIES_MAX)
+    labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
+    listed = list_changes([Part(list(each.changes.values())) for each in reversal.cascades], labels, is_proposal=False)
     notes = (*_page.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
     return Preview(
-        ChangeList(tuple(entries), not triggers, notes),
+        replace(listed, is_complete=not triggers, notes=(*notes, *listed.notes)),
         state=original.key + salt,  # the marker fixes the rows and their values
         facts=_page.facts(
             {(change.table.label, change.action) for change in changes},

@@ -62,12 +62,12 @@ class SqlFacts(BaseModel):
 async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     earlier = call.planned.get("written", Overlay())
     overlay = earlier.copy()
-    found = await forecast(call.client, call.args.statements, overlay)
+    found = await forecast(call.client, call.args.statements, overlay, for_page=True)
     call.planned["written"] = overlay
     async with call.client.reading_markers() as session:
         with_findings = await learned.with_findings(session, found)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
-    shown = replace(describe(with_findings, is_provisional=not earlier.is_exact), state=found.state)
+    shown = replace(await describe(call.client, with_findings, earlier), state=found.state)
     if lost is None or lost.command == call.command_id:
         return shown
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()

@@ -5,16 +5,18 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
+from functools import cache
 from typing import Any, Final
 
 from execution.api._compare import DIFF_CHARS_MAX, own_result
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
+from execution.core._all_changes import pack
 from execution.core._changes import Change, ChangeAction, ChangeList, ChangeValue
-from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
+from execution.core._check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible
@@ -37,15 +39,27 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         fields: More fields for the result's `data`.
     """
     secrets = secrets_of(ctx.settings)
-    whole = json.dumps([ctx.key, asdict(changes)], sort_keys=True, default=str)
-    data = {
-        CHANGES_FIELD: stored_changes(changes, secrets),
-        DIFF_FIELD: _diff(changes, secrets),
-        "digest": hashlib.sha256(whole.encode()).hexdigest(),
-    }
+    data = {DIFF_FIELD: _diff(changes, secrets), "digest": _digest(ctx.key, changes)}
+    is_whole = len(changes.all_changes) <= len(changes.changes) and "\n… " not in data[DIFF_FIELD]
+    if changes.all_changes and not is_whole and (packed := pack(changes.all_changes, _masker(secrets))):
+        data[ALL_CHANGES_FIELD] = packed
+    all_count = len(changes.all_changes) if ALL_CHANGES_FIELD in data else 0
+    data[CHANGES_FIELD] = stored_changes(replace(changes, all_count=all_count), secrets)
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
         data[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets))))
     return own_result(ctx, {**data, **(fields or {})})
+
+
+def _digest(key: str, changes: ChangeList) -> str:
+    """Digest the fields that release 0.4.0 had, because its waiting commands compare this value."""
+    listed = [{name: value for name, value in asdict(each).items() if name != "key"} for each in changes.changes]
+    whole = {"changes": listed, "is_complete": changes.is_complete, "notes": changes.notes, "target": changes.target}
+    return hashlib.sha256(json.dumps([key, whole], sort_keys=True, default=str).encode()).hexdigest()
+
+
+def _masker(secrets: Collection[str]) -> Callable[[str], str]:
+    """Return a function that masks a text. Field names and many values repeat in a long list."""
+    return cache(lambda text: mask_secrets(text, secrets))
 
 
 def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
@@ -55,13 +69,15 @@ def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
     if len(changes.notes) > _NOTES_MAX:
         notes += (f"{len(changes.notes) - _NOTES_MAX} more notes are not shown.",)
     kept = tuple(_without_values(each, secrets) for each in listed)
-    return ChangeList(kept, changes.is_complete, notes, _shown(changes.target, secrets)).to_json()
+    summary = tuple(_shown(sentence, secrets) for sentence in changes.summary[:_NOTES_MAX])
+    target = _shown(changes.target, secrets)
+    return ChangeList(kept, changes.is_complete, notes, target, summary, all_count=changes.all_count).to_json()
 
 
 def _without_values(change: Change, secrets: Collection[str]) -> Change:
     texts: dict[str, Any] = {
         name: _shown(getattr(change, name), secrets)
-        for name in ("kind", "name", "destination", "irreversible", "caution")
+        for name in ("kind", "name", "destination", "irreversible", "caution", "key")
     }
     return replace(change, before=None, after=None, **texts)
 
@@ -71,7 +87,7 @@ def _counted(changes: Sequence[Change]) -> list[Change]:
     merged: dict[tuple[object, ...], Change] = {}
     for change in changes:
         key = (change.kind, change.action, bool(change.irreversible), bool(change.caution))
-        first = merged.get(key, replace(change, name="", destination="", count=0))
+        first = merged.get(key, replace(change, name="", destination="", count=0, key=""))
         merged[key] = replace(first, count=first.count + change.count)
     return list(merged.values())
 

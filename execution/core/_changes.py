@@ -37,6 +37,7 @@ class Change:
         irreversible: A sentence that says why the change cannot be undone. Empty if nothing is known against it.
         caution: A few words on what is unusual about it, such as `removes 38 of 40 lines`.
         count: How many objects this entry stands for.
+        key: Identifies the object if `name` also describes it, as `customer 41` does for `customer 41 (Ann Lee)`.
     """
 
     kind: str
@@ -48,6 +49,7 @@ class Change:
     irreversible: str = ""
     caution: str = ""
     count: int = 1
+    key: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +61,18 @@ class ChangeList:
         is_complete: False if the call may have effects that are neither listed nor counted.
         notes: Sentences for the approver, such as `Two triggers also run.`
         target: The system that holds the objects. Remit fills it in from a connector's `target`.
+        summary: Sentences that sum up all the changes, exceptions first. Only approvers see them.
+        all_changes: Every change, one by one, if `changes` only counts some. Approvers can search and download them.
+        all_count: How many of those are stored. Remit fills it in.
     """
 
     changes: tuple[Change, ...] = ()
     is_complete: bool = True
     notes: tuple[str, ...] = ()
     target: str = ""
+    summary: tuple[str, ...] = ()
+    all_changes: tuple[Change, ...] = ()
+    all_count: int = 0
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -72,15 +80,23 @@ class ChangeList:
             {name: value for name, value in asdict(change).items() if _is_stored(name, value)}
             for change in self.changes
         ]
-        target = {"target": self.target} if self.target else {}
-        return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes), **target})
+        optional = {"target": self.target, "summary": list(self.summary), "all_count": self.all_count}
+        given = {name: value for name, value in optional.items() if value}
+        return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes), **given})
 
     @staticmethod
     def from_json(text: str) -> ChangeList:
         """Parse the result of `to_json`."""
         document = json.loads(text)
         changes = (Change(**{**each, "action": ChangeAction(each["action"])}) for each in document["changes"])
-        return ChangeList(tuple(changes), document["is_complete"], tuple(document["notes"]), document.get("target", ""))
+        return ChangeList(
+            tuple(changes),
+            document["is_complete"],
+            tuple(document["notes"]),
+            document.get("target", ""),
+            summary=tuple(document.get("summary", ())),
+            all_count=document.get("all_count", 0),
+        )
 
 
 def _is_stored(name: str, value: object) -> bool:

@@ -43,6 +43,8 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "") -> Chan
         all(each.is_complete for each in lists),
         tuple(note for each in lists for note in each.notes),
         next((each.target for each in lists if each.target), ""),
+        summary=tuple(sentence for each in lists for sentence in each.summary),
+        all_count=sum(each.all_count for each in lists),
     )
 
 

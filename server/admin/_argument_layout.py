@@ -21,6 +21,11 @@ BASE64_CHARS_MIN: Final = 12
 """Shorter words are too often valid base64 by chance."""
 _LINE_PAIRS_MAX: Final = 40_000
 """Longer texts are shown as removed and added in full, because comparing them takes too long."""
+_SQL_LINE_CHARS_MAX: Final = 40
+_QUOTED_OR_CLAUSE: Final = re.compile(
+    r"""'[^']*'|"[^"]*"|(?<!delete)(?<!distinct) (?=(?:set|from|where|values|using|on conflict|order by|limit) )""",
+    re.I,
+)
 _FIRST: Final = re.compile(r"(path|file|filepath|filename|url|source|src|from|old|before)(?![a-z])")
 _LAST: Final = re.compile(r"(destination|dest|dst|to|new|after)(?![a-z])")
 
@@ -54,6 +59,10 @@ def argument_blocks(arguments: Mapping[str, Any]) -> list[ArgumentBlock]:
     for path, value in _member_values("", arguments):
         if isinstance(value, _Replacement):
             blocks.append(ArgumentBlock(f"Arguments {path}", lines=_full_diff(value), is_diff=True, path=path))
+        elif _is_sql(path.rpartition(".")[2], value):
+            blocks.append(
+                ArgumentBlock(f"Argument {path}", lines=_display_lines(_with_clause_breaks(value)), path=path)
+            )
         elif _is_long_or_multiline_text(value):
             blocks.append(ArgumentBlock(f"Argument {path}", lines=_display_lines(value), path=path))
         elif columns := _table_columns(value):
@@ -117,7 +126,7 @@ def _table_columns(value: Any) -> list[str]:
     """Return the columns if the value is a list of flat records that fits in a table."""
     if not isinstance(value, list) or not all(isinstance(each, dict) and each for each in value):
         return []
-    if any(map(_replacement_names, value)):
+    if any(map(_replacement_names, value)) or any(_is_sql(*member) for each in value for member in each.items()):
         return []
     columns = sorted(dict.fromkeys(name for record in value for name in record), key=_reading_order)
     fits = len(columns) <= COLUMNS_MAX and all(_fits_in_cell(cell) for record in value for cell in record.values())
@@ -146,6 +155,17 @@ def _fits_in_cell(value: Any) -> bool:
 
 def _is_long_or_multiline_text(value: Any) -> bool:
     return isinstance(value, str) and ("\n" in value or len(value) > VALUE_CHARS_MAX)
+
+
+def _is_sql(name: str, value: Any) -> bool:
+    return name == "sql" and isinstance(value, str) and bool(value.strip())
+
+
+def _with_clause_breaks(sql: str) -> str:
+    """Start each clause of a long line on a new one. Text whose quoting is not certain stays as it is."""
+    if len(sql) <= _SQL_LINE_CHARS_MAX or re.search(r"[\n\\$`\[#]|--|/\*", sql):
+        return sql
+    return _QUOTED_OR_CLAUSE.sub(lambda found: found[0] if found[0].strip() else "\n", sql)
 
 
 def _quote_name(name: str) -> str:

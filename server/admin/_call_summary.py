@@ -13,7 +13,11 @@ from server.admin._approval_request import CustomApprovalScreen
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallSummary:
-    """`counts` is empty if the title says as much. `lines` are labelled names of the objects."""
+    """`counts` is empty if the title says as much. `lines` are labelled names of the objects.
+
+    patterns: the connector's own summary. has_unshown: the diff only counts some objects.
+    all_count: how many objects are stored for searching.
+    """
 
     is_known: bool
     counts: str
@@ -21,6 +25,9 @@ class CallSummary:
     notes: Sequence[str]
     lines: Sequence[tuple[str, str]]
     target: str
+    patterns: Sequence[str] = ()
+    has_unshown: bool = False
+    all_count: int = 0
 
 
 def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
@@ -42,6 +49,9 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         notes=[*listed.notes, *doubts],
         lines=[row for change in changes if change.name for row in _rows(change)],
         target=listed.target,
+        patterns=listed.summary,
+        has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
+        all_count=listed.all_count,
     )
 
 

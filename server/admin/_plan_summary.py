@@ -101,7 +101,7 @@ def _highlights(calls: Sequence[CallView], folder: str) -> list[Highlight]:
 
 def _warnings(call: CallView) -> Iterator[tuple[int, str]]:
     yield from ((_LOSS if "lost for good" in text else _UNUSUAL, text) for text in call.warnings)
-    yield from ((_UNUSUAL, note) for note in changes_of(call).notes)
+    yield from ((_UNUSUAL, text) for text in (*changes_of(call).summary, *changes_of(call).notes))
     if call.repeat_of and not call.undoes:
         yield _UNUSUAL, "Repeats an earlier call."
     if call.references:

@@ -13,8 +13,10 @@ from rich.padding import Padding
 from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
+from execution.core._all_changes import unpack
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
+from server.admin._all_changes import fields_of, signed_results
 from server.admin._argument_layout import ArgumentBlock
 from server.admin._call_summary import summarize_call
 from server.admin._plan_screen import PlanApprovalScreen
@@ -70,6 +72,7 @@ def render_approval(
     told = [part for name in shown.changes() for part in _render_changed_field(shown, name, whole=whole)]
     if isinstance(shown, CustomApprovalScreen):
         told += _render_custom_intent(shown, now_ms)
+        told += _render_all_changes(shown) if whole else ()
     return [
         text_line(f"{describe_proposer(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:\n", "bold"),
         render_fields(facts),
@@ -126,8 +129,21 @@ def _render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
     elif isinstance(shown, CustomApprovalScreen):
         summary = summarize_call(shown)
         target = summary.target and f"On {summary.target}."
-        if lines := [*filter(None, [summary.counts, target]), *summary.losses, *summary.notes]:
+        if lines := [*filter(None, [summary.counts, target]), *summary.losses, *summary.patterns, *summary.notes]:
             yield from (text_line("\nIn sum:", "bold"), _quote_untrusted(lines, {}))
+        if summary.all_count:
+            yield text_line(f"--full and the console list all {summary.all_count:,} changes.", "dim")
+
+
+def _render_all_changes(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
+    """A table of this many lines would take long to lay out, so each line carries its own bar."""
+    lines = []
+    for change in unpack(signed_results(shown)):
+        values = "; ".join(f"{name}: {' → '.join(filter(None, sides))}" for name, *sides in fields_of(change))
+        lines.append(" ".join(f"{change.action} {change.name}: {values}".split()))
+    if lines:
+        yield text_line("\nAll changes:", "bold")
+        yield text_line("\n".join(f"  | {line}" for line in lines))
 
 
 def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:

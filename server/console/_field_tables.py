@@ -9,8 +9,11 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from server.admin.diff import CONTINUED
+from server.console.word_diff import DiffSpan, diff_spans
 
 GRID_COLUMNS_MAX: Final = 6
+_MARKED_CHARS_MIN: Final = 50
+_MARKED_CHARS_MAX: Final = 2_000
 _HEADING: Final = re.compile(r"@@ (create|change|move|delete) (.*) @@")
 _FIELD: Final = re.compile(r'(.+?): (["\[{].*|-?\d[\d.e+-]*|true|false|null)', re.DOTALL)
 
@@ -20,6 +23,15 @@ class Cell(NamedTuple):
 
     before: str
     after: str
+
+    def spans(self) -> list[DiffSpan]:
+        """Return two long texts as one with the changed words marked. Empty if showing both is clearer."""
+        sides = (self.before, self.after)
+        if not all(each.startswith('"') and _MARKED_CHARS_MIN <= len(each) <= _MARKED_CHARS_MAX for each in sides):
+            return []
+        spans = list(diff_spans(*sides))
+        same = sum(len(span.text) for span in spans if span.kind == "same")
+        return spans if 2 * same >= len(self.after) else []
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from execution.proposal import ApprovalView, CallView, CommandView
 from execution.views.status import approval_view
 from server.admin import approvals
 from server.admin._approval_request import missing_diff_note
+from server.admin._call_summary import summarize_call
 from server.admin._plan_screen import PlanApprovalScreen
 from server.admin._revisions import compare_with_rejected
 from server.admin._selection import Selection
@@ -125,6 +126,8 @@ async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScre
         return "It also needs reauthorization."
     if change and (cautions := shown.cautions()):
         return f"{next(iter(cautions))}."
+    if isinstance(shown, approvals.CustomApprovalScreen) and (summary := summarize_call(shown)).has_unshown:
+        return f"{summary.counts} This list cannot show them all."
     if not change and shown.needs_individual_approval():
         return "It has warnings or details that this list cannot show."
     others = (rows for heading, rows in shown.sections().items() if heading not in ("Arguments", "Steps"))

@@ -26,6 +26,7 @@ from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.console import _enrollment, _export, _pictures, _queue, _rejections, pages, signing
 from server.console._access import AccessPages
+from server.console._all_changes import all_changes_csv, all_changes_page
 from server.console._inbox import inbox_page
 from server.console._rules import RuleForms
 from server.console._undo import request_undo
@@ -115,6 +116,8 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/rejections", door.guard_form(_rejections.prepare_rejections), methods=["POST"]),
         Route("/rejections/{act_id}", door.guard_page(_rejections.rejections_page), methods=["GET"]),
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),
+        Route("/commands/{command_id}/changes", door.guard_page(all_changes_page), methods=["GET"]),
+        Route("/commands/{command_id}/changes.csv", door.guard_page(all_changes_csv), methods=["GET"]),
         Route("/approvals.csv", door.guard_page(_export.approvals_csv), methods=["GET"]),
         Route("/approvals.json", door.guard_page(_export.approvals_json), methods=["GET"]),
         Route("/access", door.guard_page(access.show), methods=["GET"]),

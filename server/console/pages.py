@@ -44,6 +44,7 @@ from server.configuration.roles import ROLES, OperatorVerb
 from server.console import signing
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
+from server.console._overlap import overtaken
 from server.console._queue import calls_shown, change_shown, sequence_of
 from server.console._rules import rules_page
 from server.console._rulings import Answer, answers_of, name_the_call, question_of
@@ -175,7 +176,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         "approval_plan.html" if calls else "approval_custom.html" if shown.sections() else "approval.html",
         visit,
         **news,
-        **await _place_in_inbox(visit, shown.saga.root),
+        **await _place_in_inbox(visit, shown),
         change=await change_shown(shown),
         calls=calls,
         undoes=undoes(shown.saga.root),
@@ -205,8 +206,9 @@ async def _failed_decisions(visit: OperatorRequest) -> list[CommandView]:
     return [view for view in views if view.command_id in failed or view.reviews]
 
 
-async def _place_in_inbox(visit: OperatorRequest, root: Command) -> dict[str, Any]:
+async def _place_in_inbox(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, Any]:
     """Find the neighbouring proposals, and an earlier call that this one would overtake."""
+    root = shown.saga.root
     waiting = (await load_attention(visit)).proposals
     ids = [each.command_id for each in waiting]
     position = ids.index(root.command_id) if root.command_id in ids else None
@@ -216,7 +218,8 @@ async def _place_in_inbox(visit: OperatorRequest, root: Command) -> dict[str, An
         for each in waiting[: position or 0]
         if sequence_of(root) and (each.principal, each.site, each.command_type.partition(".")[0]) == same
     ]
-    return {"queue": ids, "position": position, "overtakes": await load_views(visit, earlier[:1])}
+    overtakes = await load_views(visit, await overtaken(visit.at, shown, earlier)) if earlier else []
+    return {"queue": ids, "position": position, "overtakes": overtakes}
 
 
 def _revision_diffs(shown: approvals.RequestScreen, revision: RevisionComparison) -> dict[str, list[DiffPassage]]:

@@ -20,7 +20,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.credential import redact
-from execution.core._check_fields import APPROVED_FIELD, CHANGES_FIELD, FACTS_FIELD, PARTS_FIELD, WARNING_FIELD
+from execution.core._check_fields import (
+    ALL_CHANGES_FIELD,
+    APPROVED_FIELD,
+    CHANGES_FIELD,
+    FACTS_FIELD,
+    PARTS_FIELD,
+    WARNING_FIELD,
+)
 from execution.core._read_back import NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
@@ -43,6 +50,7 @@ ROOT: Final = "remit-bundle"
 FILE_MODE: Final = 0o600
 LEFT_OUT: Final = "[left out: --with-content]"
 _CONTENT_FIELDS: Final = (
+    ALL_CHANGES_FIELD,
     APPROVED_FIELD,
     FACTS_FIELD,
     DIFF,

@@ -14,8 +14,10 @@ from capabilities.keys import load_operator_key
 from server.admin import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.console.app import console_app
 from tests.benchmarks.baselines import Unavailable, output_of, peers_folder, print_ratio
 from tests.database.laptop import Laptop, call, reach
+from tests.operating.visitor import Visitor
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 PEER = "@modelcontextprotocol/server-postgres@0.6.2"
@@ -47,6 +49,7 @@ def report(folder):
             asyncio.run(report_changes(laptop))
             expected = [(ONE_ROW_ROUNDS + 1,), (ONE_ROW_ROUNDS + 1 + (BULK_ROUNDS + 1) * (FEW + MANY),)]
             assert [server.sql(f"SELECT sum(credit) FROM {name}", "shop")[0] for name in TABLES] == expected
+            asyncio.run(report_page(laptop))
             asyncio.run(report_read(laptop, [peer_program(), url]))
 
 
@@ -94,6 +97,28 @@ async def report_changes(laptop):
         print_ratio("small table", large / small, at_most=1.5)
         jobs = {f"change {rows:,} rows": change("large", rows) for rows in (FEW, MANY)}
         few, many = await medians_ms(jobs, BULK_ROUNDS)
+        print_ratio(f"{FEW:,} rows", many / few, at_most=15)
+
+
+async def report_page(laptop):
+    """Time a proposal until its page and the last page of its rows are rendered."""
+    async with laptop.client() as client, open_installation(load_config(laptop.home)) as at:
+        console = Visitor(console_app(at), f"http://remit.localhost:{at.config.settings.console.port}")
+        await console.logs_in(key=load_operator_key(laptop.operator_key))
+
+        def page(rows):
+            async def run(number):
+                sql = f"UPDATE large SET credit = credit + {number + 2} WHERE id <= {rows}"
+                arguments = {"title": "Add credit", "statements": [{"sql": sql, "rows": rows}]}
+                status = await call(client, "propose_shop_sql", arguments=arguments, wait_seconds=20)
+                command_id = (await reach(client, status, "AWAITING_APPROVAL"))["command_id"]
+                assert f"rises by {number + 2} in {rows:,} rows" in (await console.get(f"/approvals/{command_id}")).text
+                assert f"large {rows} " in (await console.get(f"/commands/{command_id}/changes?page={rows}")).text
+                await call(client, "propose_undo", command_id=command_id)
+
+            return run
+
+        few, many = await medians_ms({f"page of {rows:,} rows": page(rows) for rows in (FEW, MANY)}, BULK_ROUNDS)
         print_ratio(f"{FEW:,} rows", many / few, at_most=15)
 
 

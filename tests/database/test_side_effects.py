@@ -193,3 +193,4 @@ async def test_a_timestamp_that_an_undone_command_has_moved_is_nobodys_edit(db):
 async def test_a_key_that_changes_only_its_case_is_restored(lite):
     writer = Writer(lite, "CREATE TABLE login (name text PRIMARY KEY COLLATE NOCASE); INSERT INTO login VALUES ('Bob')")
     await writer.round_trip("UPDATE login SET name = lower(name)")
+    assert lite.sql("SELECT name FROM login") == [("Bob",)]

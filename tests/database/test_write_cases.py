@@ -61,7 +61,7 @@ async def test_a_deletion_shows_its_cascade_and_is_undone(db, tmp_path):
         stale = await agent.propose(TOOL, delete)
         page = await agent.page(stale)
         assert all(name in page for name in ("ticket 7", *(f"message {n}" for n in range(1, 13))))
-        assert "a foreign key to ticket also deletes rows of message" in page
+        assert "oreign keys also delete 12 rows of message" in page
         db.sql("INSERT INTO message VALUES (13, 7, 'new')")
         before = dump(db)
         assert (await agent.approve(stale))["error_code"] == "current_value_changed"
@@ -127,7 +127,8 @@ async def test_a_very_large_update_shows_a_count_and_a_sample_and_has_no_undo(db
     async with shop(db, tmp_path, f"{numbers(rows - 2)} INSERT INTO account SELECT i + 2, 0 FROM n") as agent:
         waiting = await agent.propose(TOOL, arguments(("UPDATE account SET balance = balance + 1", rows)))
         page = await agent.page(waiting)
-        assert all(text in page for text in ("+balance: 101", f"{rows - 10:,} more rows", "keep a copy"))
+        shown = ("+balance: 101", f"balance rises by 1 in {rows:,} rows", f"{rows - 11:,} more rows", "keep a copy")
+        assert all(text in page for text in shown)
         done = await agent.ended(await agent.approve(waiting))
         assert done["state"] == "SUCCESS"
         assert "cannot be undone" in str(await agent.propose_undo(done))

@@ -194,8 +194,7 @@ async def test_cascades_of_every_kind_are_shown_and_restored(db):
     )
     deleted = await writer.round_trip('DELETE FROM "Org Unit" WHERE "Id" = 1')
     assert deleted.preview.facts["rows"] == 7
-    cautions = {each.name: each.caution for each in deleted.changes}
-    assert cautions["person 2"] == "a foreign key to seat also changes rows of person"
+    assert "2 rows of seat and 2 rows of Org Unit, and unlink 2 rows of person" in deleted.changes[0].caution
     assert ("delete", "seat (unit 3, n 1)", {"unit": 3, "n": 1}, None) in deleted.shown
     assert {each.name: each.after for each in deleted.changes}["person 1"] == {"unit": None, "n": None, "home": 9}
     await writer.round_trip(('DELETE FROM "Org Unit" WHERE "Id" <= 2', 2))

@@ -1,0 +1,130 @@
+"""Turns one row's change into its entry on the page. It shows no stored value that is left out."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from typing import Any, Final
+
+from adapters._database._catalog import Column, Table
+from adapters._database._page import ACTIONS, row_name, shortened, shown
+from adapters._database._rows import LEFT_OUT, Row, RowChange
+from adapters._database.review.differences import Difference, as_json, json_difference, text_difference
+from adapters._database.review.labels import Labels, label_columns
+from adapters._database.side_effects.report import joined
+from execution.core._changes import Change
+
+NEW_VALUE_CHARS_MAX: Final = 10_000
+_OLD_VALUE_CHARS_MAX: Final = 1_000
+
+
+@dataclass
+class Entries:
+    """Makes one page's entries. A proposal's values for left-out columns are the agent's own, so they are shown."""
+
+    labels: Labels
+    is_proposal: bool
+    has_cut_value: bool = False
+
+    def of(self, change: RowChange, irreversible: str = "") -> Change:
+        """Return a row's entry. An update shows what differs in its assigned columns, or all if the row has no key."""
+        key = row_name(self.labels.dialect, change.table, change.before or change.row)
+        change = _for_approver(change)
+        name = self.labels.name(change.table, change.before or change.row)
+        cautions = []
+        before: dict[str, Any] | None = None
+        after: dict[str, Any] | None = None
+        if change.before is not None and change.after is not None:
+            found = self._differences(change.table, change.before, change.after, change.written)
+            before, after = found.before, self._cut(found.after)
+            before = {field: shortened(value, NEW_VALUE_CHARS_MAX) for field, value in before.items()}
+            if found.removed:
+                cautions.append(
+                    f"removes the JSON {'key' if len(found.removed) == 1 else 'keys'} {joined(found.removed)}"
+                )
+            if not change.alters(change.written):
+                cautions.append("no value changes")
+        elif change.after is not None:
+            after = self._cut(self._values(change.table, change.after, change.table.visible))
+        else:
+            values = self._values(change.table, change.row, _identity_first(change.table, change.row))
+            before = {field: shortened(value, _OLD_VALUE_CHARS_MAX) for field, value in values.items()}
+        for side in filter(None, (before, after)):
+            side.update({name: as_json(side[name]) for name in _json_columns(change.table) if name in side})
+        self._add_left_out(change, before, after)
+        return Change(
+            kind="row",
+            name=name,
+            key=key,
+            action=ACTIONS[change.action],
+            before=before,
+            after=after,
+            caution="; ".join(cautions),
+            irreversible=irreversible,
+        )
+
+    def _values(self, table: Table, row: Row, names: tuple[str, ...]) -> dict[str, Any]:
+        return {name: shown(self.labels.dialect, table, name, row[name], sys.maxsize) for name in names}
+
+    def _differences(self, table: Table, old_row: Row, new_row: Row, written: tuple[str, ...]) -> Difference:
+        names = tuple(name for name in table.visible if name in written or not table.visible_key)
+        old, new = (self._values(table, row, names) for row in (old_row, new_row))
+        found = Difference()
+        for name in names:
+            part = json_difference(name, old[name], new[name]) or text_difference(name, old[name], new[name])
+            if part is None:
+                sides = ((old_row, old[name]), (new_row, new[name]))
+                part = Difference(*({name: self._with_label(table, name, *side)} for side in sides))
+            found.before |= part.before
+            found.after |= part.after
+        return found
+
+    def _with_label(self, table: Table, name: str, row: Row, value: object) -> object:
+        label = self.labels.of_value(table, name, row)
+        return f"{value} ({label})" if label else value
+
+    def _cut(self, values: dict[str, Any]) -> dict[str, Any]:
+        cut = {name: shortened(value, NEW_VALUE_CHARS_MAX) for name, value in values.items()}
+        self.has_cut_value |= cut != values
+        return cut
+
+    def _add_left_out(self, change: RowChange, before: dict[str, Any] | None, after: dict[str, Any] | None) -> None:
+        table = change.table
+        for name in (name for name in table.hidden if name in change.written):
+            if after is not None and self.is_proposal:
+                after |= self._cut(self._values(table, change.row, (name,)))
+            elif after is not None and before is not None:
+                after[name] = "<the earlier value, left out>"
+            if before is not None:
+                before[name] = "<left out>"
+
+
+def _json_columns(table: Table) -> list[str]:
+    return [name for name, column in table.columns.items() if column.base in ("json", "jsonb")]
+
+
+def _identity_first(table: Table, row: Row) -> tuple[str, ...]:
+    """Order a deleted row's columns: its key, its name, what it refers to, other values, and nulls."""
+    referring = [name for key in table.references for name in key.columns]
+    first = [name for name in (*table.key, *label_columns(table), *referring) if name in table.visible]
+    return tuple(sorted(dict.fromkeys((*first, *table.visible)), key=lambda name: row[name] is None))
+
+
+def _for_approver(change: RowChange) -> RowChange:
+    """Return a change for the page. Masked columns whose values it has are shown, and unreviewed ones are left out."""
+    rows = [row for row in (change.before, change.after) if row is not None]
+    masked = (name for name, column in change.table.columns.items() if column.is_masked)
+    revealed = tuple(name for name in masked if all(row.get(name, LEFT_OUT) is not LEFT_OUT for row in rows))
+    return replace(change, table=_table_for_approver(change.table, revealed))
+
+
+@lru_cache(maxsize=64)
+def _table_for_approver(table: Table, revealed: tuple[str, ...]) -> Table:
+    columns: dict[str, Column] = {}
+    for name, column in table.columns.items():
+        if name in revealed:
+            columns[name] = replace(column, is_hidden=False)
+        elif column.is_unreviewed:
+            columns[name] = replace(column, is_hidden=True, is_unreviewed=False)
+    return replace(table, columns={**table.columns, **columns}) if columns else table

@@ -1,0 +1,145 @@
+"""Says whose a row is, by its own name or by the rows that it refers to. It uses no column that is left out."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Final
+
+from adapters._database._catalog import Catalog, ForeignKey, Table
+from adapters._database._dialect import Dialect
+from adapters._database._page import row_name, shown
+from adapters._database._row_source import RowSource
+from adapters._database._rows import Overlay, Row, RowChange, by_table, known
+from adapters._database.connection import Database
+from execution.api.model import Rejected
+
+_CHARS_MAX: Final = 60
+_LEVELS: Final = 2
+_PARTS_MAX: Final = 2
+_OWNERS_MAX: Final = 2
+_PERSONAL: Final = ("firstname", "lastname", "fullname", "displayname", "username", "login", "email", "emailaddress")
+_NAMES: Final = (*_PERSONAL[:4], "name", "title", "subject", "label", *_PERSONAL[4:])
+_Reference = tuple[ForeignKey, tuple[str, ...]]
+
+
+def _plain(name: str) -> str:
+    return name.lower().replace("_", "")
+
+
+@lru_cache(maxsize=256)
+def label_columns(table: Table) -> tuple[str, ...]:
+    """Return the columns that name a row, best first."""
+    readable = [name for name in table.visible if name not in table.key and not table.columns[name].is_unreviewed]
+    by_plain_name = {_plain(name): name for name in readable}
+    names = [by_plain_name[each] for each in _NAMES if each in by_plain_name]
+    own = re.compile(rf"({re.escape(_plain(table.name).removesuffix('s'))}s?|company)(name|title)")
+    return tuple(names or [name for name in readable if own.fullmatch(_plain(name))])
+
+
+def _is_person(table: Table) -> bool:
+    """Masked columns count too. Only their names are used here."""
+    return any(_plain(name) in _PERSONAL for name in table.columns)
+
+
+@dataclass
+class Labels:
+    """The rows that a change refers to. Without any, rows are named by their own columns only."""
+
+    dialect: Dialect
+    parents: dict[_Reference, tuple[Table, Row]] = field(default_factory=dict)
+
+    def name(self, table: Table, row: Row) -> str:
+        """Return a name such as `customer 41 (Ann Lee)` or `orders 812 of customer 41 (Ann Lee)`."""
+        name = self._own_name(table, row)
+        owners = [] if _is_person(table) and label_columns(table) else self._owners(table, row, _LEVELS)
+        people = [each for each in owners if _is_person(each[0])]
+        chosen = people or ([] if self._label(table, row) else owners)
+        names = list(dict.fromkeys(self._own_name(*each) for each in chosen))[:_OWNERS_MAX]
+        return f"{name} of {' and '.join(names)}" if names else name
+
+    def of_value(self, table: Table, column: str, row: Row) -> str:
+        """Return the label of the row that a foreign key's value refers to, or an empty string."""
+        for key in table.references:
+            if key.columns == (column,) and (parent := self._parent(key, row)):
+                owners = self._owners(*parent, _LEVELS - 1)
+                return self._label(*parent) or next((f"of {self._own_name(*each)}" for each in owners), "")
+        return ""
+
+    def _own_name(self, table: Table, row: Row) -> str:
+        label = self._label(table, row) if table.visible_key else ""
+        name = row_name(self.dialect, table, row)
+        return f"{name} ({label})" if label else name
+
+    def _label(self, table: Table, row: Row) -> str:
+        names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
+        texts = [str(shown(self.dialect, table, name, row[name], _CHARS_MAX)) for name in names]
+        separator = " " if [_plain(name) for name in names] == ["firstname", "lastname"] else ", "
+        return separator.join(filter(None, texts))
+
+    def _parent(self, key: ForeignKey, row: Row) -> tuple[Table, Row] | None:
+        values = known(map(row.get, key.columns))
+        return self.parents.get((key, values)) if values else None
+
+    def _owners(self, table: Table, row: Row, levels: int) -> list[tuple[Table, Row]]:
+        """Return the nearest rows that this one refers to and that have a label or stand for a person."""
+        owners = []
+        for key in _usable_keys(table) if levels else ():
+            if parent := self._parent(key, row):
+                is_named = self._label(*parent) or _is_person(parent[0])
+                owners += [parent] if is_named else self._owners(*parent, levels - 1)
+        return owners
+
+
+@lru_cache(maxsize=256)
+def _usable_keys(table: Table) -> list[ForeignKey]:
+    """Return the foreign keys that the reader can follow, in the order of their columns."""
+    keys = [key for key in table.references if set(key.columns) <= set(table.visible)]
+    return sorted(keys, key=lambda key: table.visible.index(key.columns[0]))
+
+
+async def read_labels(
+    database: Database, catalog: Catalog, dialect: Dialect, changes: Sequence[RowChange], earlier: Overlay
+) -> Labels:
+    """Read the rows that these changes refer to. `earlier` has the changes of a plan's earlier calls."""
+    labels = Labels(dialect)
+    if not any(_usable_keys(table) for table in by_table(changes)):
+        return labels
+    level = {
+        table: [row for each in group for row in (each.before, each.after) if row]
+        for table, group in by_table(changes).items()
+    }
+    inserted = by_table(change for change in changes if change.before is None)
+    with suppress(Rejected):  # a policy may fail for a table that the statement does not use
+        async with database.reading() as session:
+            source = RowSource(session, catalog, earlier.copy())
+            for _ in range(_LEVELS):
+                level = await _read_parents(source, level, inserted, labels)
+    return labels
+
+
+async def _read_parents(
+    source: RowSource, children: dict[Table, list[Row]], inserted: dict[Table, list[RowChange]], labels: Labels
+) -> dict[Table, list[Row]]:
+    """Add the children's parents to `labels`, and return those that have no label themselves."""
+    unnamed: dict[Table, list[Row]] = {}
+    for table, rows in children.items():
+        for key in _usable_keys(table):
+            parent = await source.table(key.parent)
+            if not set(key.parent_columns) <= set(parent.visible):
+                continue
+            matches = await source.matching(parent, key.parent_columns, _keys(rows, key.columns))
+            found = {match.values: match.row for match in matches}
+            for change in inserted.get(parent, ()):
+                found |= dict.fromkeys(_keys([change.row], key.parent_columns), change.row)
+            labels.parents |= {(key, values): (parent, row) for values, row in found.items()}
+            if not label_columns(parent):
+                unnamed.setdefault(parent, []).extend(found.values())
+    return unnamed
+
+
+def _keys(rows: Iterable[Row], columns: Sequence[str]) -> list[tuple[str, ...]]:
+    return [values for row in rows if (values := known(map(row.get, columns)))]

@@ -1,0 +1,58 @@
+"""Stores every change of a large call in the result of its check, so that it is signed and erased with the rest."""
+
+from __future__ import annotations
+
+import base64
+import json
+import sys
+import zlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from execution.core._changes import Change, ChangeAction, ChangeValue
+from execution.core._check_fields import ALL_CHANGES_FIELD
+
+PACKED_BYTES_MAX: Final = 1_000_000
+_VALUE_CHARS_MAX: Final = (1_000, 100, 10)
+"""If the list is too large, its values are cut at the first of these lengths that makes it fit."""
+
+
+def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
+    """Return the compressed list, or an empty string if it is too large. `mask` removes secrets from a text."""
+    whole = json.dumps([_row(change, str, sys.maxsize) for change in changes], ensure_ascii=False)
+    if mask(whole) == whole:  # masking each text by itself takes much longer
+        mask = str
+    for chars_max in _VALUE_CHARS_MAX:
+        rows = [_row(change, mask, chars_max) for change in changes]
+        packed = zlib.compress(json.dumps(rows).encode())
+        if len(packed) <= PACKED_BYTES_MAX:
+            return base64.b64encode(packed).decode()
+    return ""
+
+
+def _row(change: Change, mask: Callable[[str], str], chars_max: int) -> list[Any]:
+    values = [_cut(each, mask, chars_max) for each in (change.before, change.after)]
+    return [change.action, mask(change.kind), mask(change.name), mask(change.key), *values]
+
+
+def _cut(value: ChangeValue, mask: Callable[[str], str], chars_max: int) -> Any:
+    if isinstance(value, Mapping):
+        return {mask(name): _cut_field(each, mask, chars_max) for name, each in value.items()}
+    return _cut_field(value, mask, chars_max)
+
+
+def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> object:
+    if value is None or isinstance(value, int | float):
+        return value
+    text = mask(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=str))
+    return text if len(text) <= chars_max else f"{text[:chars_max]}…"
+
+
+def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
+    """Return the changes that the data of a call's checks holds. Empty if the page itself shows them all."""
+    packed = (data[ALL_CHANGES_FIELD] for data in results if ALL_CHANGES_FIELD in data)
+    return [
+        Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=before, after=after)
+        for text in packed
+        for action, kind, name, key, before, after in json.loads(zlib.decompress(base64.b64decode(text)))
+    ]

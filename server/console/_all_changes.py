@@ -1,0 +1,83 @@
+"""The page and the download with every change of a call that is too large for its own page."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from itertools import groupby
+from typing import Final
+
+from starlette.responses import Response
+
+from execution.core._changes import Change
+from execution.store import registry
+from server.admin import approvals
+from server.admin._all_changes import as_csv, fields_of, load_all_changes, matching
+from server.admin.lookup import find_status
+from server.console._export import _download_response
+from server.console._field_tables import GRID_COLUMNS_MAX, Cell, FieldTable, ObjectDiff
+from server.console.rendering import OperatorRequest, render_page
+from server.exits import CommandFailed
+
+PAGE_CHANGES: Final = 100
+_NOT_STORED: Final = (
+    "Remit has no separate list for this call. Its own page shows its changes, unless they were erased."
+)
+
+
+async def all_changes_page(visit: OperatorRequest) -> Response:
+    """Show one page of the changes that match the search."""
+    command_id, changes = await _load(visit)
+    search = visit.request.query_params.get("q", "").strip()
+    found = await asyncio.to_thread(matching, changes, search) if search else changes
+    pages = max(math.ceil(len(found) / PAGE_CHANGES), 1)
+    page = min(max(_number(visit, "page"), 1), pages)
+    return render_page(
+        "all_changes.html",
+        visit,
+        view=await find_status(visit.at, command_id),
+        call=_number(visit, "call"),
+        search=search,
+        total=len(changes),
+        matches=len(found),
+        page=page,
+        pages=pages,
+        tables=_tables(found[(page - 1) * PAGE_CHANGES : page * PAGE_CHANGES]),
+    )
+
+
+async def all_changes_csv(visit: OperatorRequest) -> Response:
+    """Serve all changes for a spreadsheet."""
+    command_id, changes = await _load(visit)
+    return _download_response(f"{command_id}.csv", "text/csv", await asyncio.to_thread(as_csv, changes))
+
+
+async def _load(visit: OperatorRequest) -> tuple[str, list[Change]]:
+    at = visit.at
+    command_id = (await find_status(at, visit.request.path_params["command_id"])).command_id
+    shown = await approvals.load_last_request(
+        at, await at.store.read(lambda conn: registry.load_saga(conn, command_id))
+    )
+    changes = await at.store.read(lambda conn: load_all_changes(conn, shown, _number(visit, "call"))) if shown else []
+    if not changes:
+        raise CommandFailed("not_found", _NOT_STORED)
+    return command_id, changes
+
+
+def _number(visit: OperatorRequest, name: str) -> int:
+    text = visit.request.query_params.get(name, "")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 9 else 0
+
+
+def _tables(changes: list[Change]) -> list[FieldTable]:
+    objects = [
+        ObjectDiff(each.action.value, each.name, (), {name: Cell(old, new) for name, old, new in fields_of(each)})
+        for each in changes
+    ]
+    tables = []
+    for (_, *columns), group in groupby(objects, key=lambda each: (each.action, *(each.fields or ()))):
+        if len(columns) <= GRID_COLUMNS_MAX:
+            tables.append(FieldTable(list(group)))
+        else:
+            tables += [FieldTable([each]) for each in group]
+    return tables
