@@ -87,7 +87,7 @@ def proxy(cluster):
 
 @pytest.fixture
 def desk(shop, tmp_path, limited_token, proxy):
-    shop.create(deployment(replicas=2, image="web:0"))
+    shop.apply(deployment(replicas=2, image="web:0"), manager="helm")  # so that each call takes one request
     shop.create(config_map(round="0"))
     desk = shop.home(tmp_path / "home", limited_token, server=proxy.url)
     desk.rewrite("[engine]", "[engine]\nlease_s = 2.0\nrenew_s = 0.5")
