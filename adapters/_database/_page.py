@@ -8,10 +8,11 @@ from typing import Any, Final
 from adapters._database._catalog import Table, Trigger
 from adapters._database._dialect import Dialect
 from adapters._database._rows import Row, Unknown, Value, pick
-from adapters._database.review.geometry import as_coordinates
+from adapters._database.geometry import as_coordinates
 from execution.api._connector import Fact
 from execution.core._changes import ChangeAction
 
+PARTS_MAX: Final = 8
 _NAME_CHARS_MAX: Final = 60
 _KEYLESS_NAME_COLUMNS: Final = 4
 ACTIONS: Final = {"insert": ChangeAction.CREATE, "update": ChangeAction.CHANGE, "delete": ChangeAction.DELETE}
@@ -57,6 +58,13 @@ def row_name(dialect: Dialect, table: Table, row: Row) -> str:
     if len(key) == 1:
         return f"{table.label} {shown(dialect, table, key[0], values[0], _NAME_CHARS_MAX)}"
     return f"{table.label} ({shown_values(dialect, table, key, values)})"
+
+
+def joined(parts: Sequence[str]) -> str:
+    """Return `a, b and c`, and count what exceeds PARTS_MAX."""
+    if len(parts) > PARTS_MAX:
+        parts = [*parts[:PARTS_MAX], f"{len(parts) - PARTS_MAX} more"]
+    return " and ".join(filter(None, [", ".join(parts[:-1]), *parts[-1:]]))
 
 
 def trigger_notes(triggers: Mapping[Trigger, Table], *, is_undo: bool = False) -> list[str]:

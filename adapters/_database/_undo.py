@@ -106,7 +106,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     if left.rows:
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
     if fields := left.wrong_fields(source.dialect):
-        document["data"] = {"stored_differently": fields[: report.PARTS_MAX]}
+        document["data"] = {"stored_differently": fields[: _page.PARTS_MAX]}
     return document | {"notice": left.notice}
 
 

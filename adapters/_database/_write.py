@@ -20,7 +20,7 @@ from adapters._database.connection import Database
 from adapters._database.side_effects import learned, report
 from adapters._database.side_effects.model import Counts, encode
 from adapters._database.side_effects.observer import Observer
-from adapters._database.side_effects.rehearsal import NotUndoable, require_undoable
+from adapters._database.undo_rehearsal import NotUndoable, require_undoable
 from execution.api._connector import Call, Preview, Undo, Write
 from execution.api.model import Rejected, Result
 

@@ -121,7 +121,7 @@ def removal_statements(settings: Settings) -> list[str]:
         statements += [membership, f"DROP OWNED BY {logins}", f"DROP ROLE {logins}"]
     elif settings.all_rows:
         name = literal(settings.marker_schema)
-        policies = f"SELECT polrelid::regclass FROM pg_policy WHERE polname = {name}"  # noqa: S608 - it is escaped
+        policies = f"SELECT polrelid::regclass FROM pg_policy WHERE polname = {name}"  # noqa: S608 - name is escaped
         drop = f"EXECUTE {literal(f'DROP POLICY {quoted(settings.marker_schema)} ON ')} || t"
         statements.append(_block(f"DECLARE t regclass; BEGIN FOR t IN {policies} LOOP {drop}; END LOOP; END"))
     return statements

@@ -7,8 +7,8 @@ import json
 
 import pytest
 
+from adapters._database.geometry import as_coordinates
 from adapters._database.review.differences import json_difference
-from adapters._database.review.geometry import as_coordinates
 from tests.connectors import call, connected
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import Writer, arguments, hiding, numbers

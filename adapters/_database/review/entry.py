@@ -8,11 +8,10 @@ from functools import lru_cache
 from typing import Any, Final
 
 from adapters._database._catalog import Column, Table
-from adapters._database._page import ACTIONS, row_name, shortened, shown
+from adapters._database._page import ACTIONS, joined, row_name, shortened, shown
 from adapters._database._rows import LEFT_OUT, Row, RowChange
 from adapters._database.review.differences import Difference, as_json, json_difference, text_difference
 from adapters._database.review.labels import Labels, label_columns
-from adapters._database.side_effects.report import joined
 from execution.core._changes import Change
 
 NEW_VALUE_CHARS_MAX: Final = 10_000

@@ -6,22 +6,14 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from adapters._database._dialect import Dialect
-from adapters._database._page import row_name, shown
+from adapters._database._page import PARTS_MAX, joined, row_name, shown
 from adapters._database._prediction import counted
 from adapters._database._rows import RowChange
 from adapters._database.side_effects.model import TableEffect
 
-PARTS_MAX: Final = 8
 _ROWS_MAX: Final = 5
 _VALUE_CHARS_MAX: Final = 60
 _PAST: Final = {"insert": "inserted {} into {}", "update": "changed {} of {}", "delete": "deleted {} from {}"}
-
-
-def joined(parts: Sequence[str]) -> str:
-    """Return `a, b and c`, and count what exceeds PARTS_MAX."""
-    if len(parts) > PARTS_MAX:
-        parts = [*parts[:PARTS_MAX], f"{len(parts) - PARTS_MAX} more"]
-    return " and ".join(filter(None, [", ".join(parts[:-1]), *parts[-1:]]))
 
 
 def columns_of(changes: Iterable[RowChange]) -> str:

@@ -7,6 +7,7 @@ from typing import Any
 
 from adapters._database import _saved_rows
 from adapters._database._marker_store import Marker
+from adapters._database._page import joined
 from adapters._database._prediction import counted
 from adapters._database._restoring import restore
 from adapters._database._row_source import RowSource
@@ -15,7 +16,6 @@ from adapters._database.reversal import plan_reversal
 from adapters._database.side_effects.attribution import Attribution
 from adapters._database.side_effects.model import Counts, TableEffect
 from adapters._database.side_effects.observer import Observer
-from adapters._database.side_effects.report import joined
 from adapters._database.side_effects.savepoint import rolled_back
 from execution.api.model import Rejected
 
