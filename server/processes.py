@@ -220,6 +220,7 @@ async def _run_worker_and_jobs(
     from execution.api._read_runner import ReadRunner
     from server.doctor.clock import record_clock_readings
     from server.intents.ports import configured_secrets, worker_systems
+    from server.jobs._name_index import index_periodically
     from server.jobs._saved_values import expire_periodically
     from server.jobs._server_checks import ServerWatch
     from server.jobs.presence import report_presence, share_intent_versions
@@ -241,6 +242,7 @@ async def _run_worker_and_jobs(
         if at.config.uses_postgresql and at.config.settings.intent:
             duties["intent versions"] = partial(share_intent_versions, at)
         duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
+        duties["name index"] = partial(index_periodically, at)
         duties["saved values"] = partial(expire_periodically, at)
         duties |= _schedule_check_jobs(at, outside.ports, worker.env) | _readiness_jobs(at, worker.env)
         if checks_servers and at.catalog.servers:

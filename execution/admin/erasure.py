@@ -14,7 +14,7 @@ from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import FactType
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store import artifacts, erased, registry
+from execution.store import _attachments, artifacts, erased, registry
 from execution.store.connection import Connection
 from execution.store.erased import ErasureRecord
 from execution.store.errors import Stale
@@ -39,7 +39,7 @@ async def erase(store: Store, clock: Clock, sha256: str, *, operator: str, reaso
         needed = [root.command_id for root in roots if not root.is_terminal]
         if needed:
             raise OperationRefused("artifact_in_use", f"by {', '.join(needed[:NAMED_MAX])}")
-        if not artifacts.erase(conn, sha256, now_ms):
+        if not _erase_content(conn, sha256, now_ms):
             gone = artifacts.erased_at_ms(conn, sha256) is not None
             raise OperationRefused("artifact_erased" if gone else "artifact_missing")
         erased.record_erasure(conn, ErasureRecord(sha256=sha256, by=operator, reason=reason, at_ms=now_ms))
@@ -55,13 +55,19 @@ async def reapply_erasures(store: Store, clock: Clock) -> tuple[str, ...]:
     """Erase content that is in the erasure log but returned with a restored journal. Return its hashes."""
     again: list[str] = []
     for each in await store.hot(erased.reappeared_content):
-        if not await store.transact(partial(artifacts.erase, sha256=each.sha256, now_ms=clock.now_ms())):
+        if not await store.transact(partial(_erase_content, sha256=each.sha256, now_ms=clock.now_ms())):
             continue
         again.append(each.sha256)
         for root in await store.hot(partial(registry.roots_using_content, sha256=each.sha256)):
             body = {"sha256": each.sha256, "by": each.by, "reason": each.reason}
             await _journal_erasure(store, clock, root.command_id, ACTOR, body)
     return tuple(again)
+
+
+def _erase_content(conn: Connection, sha256: str, now_ms: int) -> bool:
+    was_stored = artifacts.erase(conn, sha256, now_ms)
+    _attachments.delete_index_entries(conn, sha256)
+    return was_stored
 
 
 async def _journal_erasure(store: Store, clock: Clock, root_id: str, operator: str, body: dict[str, str]) -> None:

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Sequence
 from typing import Any, Final
 
-from sqlalchemy import Connection, bindparam, select
+from sqlalchemy import Connection, bindparam, delete, select
 
 from execution.core._attachments import Attachment, AttachmentKind, sealed_digest, unseal_params
 from execution.core.events import canonical
@@ -67,3 +67,13 @@ def attachment_digests(conn: Connection, root_id: str) -> list[str]:
 def attachment_owners(conn: Connection, sha256: str) -> list[str]:
     """Return the IDs of the commands that the document is attached to."""
     return list(conn.scalars(select(_T.root_id).where(_T.sha256 == sha256)))
+
+
+def index_owner(sha256: str) -> str:
+    """Return what the entries of `_name_index` hold to refer to this document."""
+    return f"#{sha256[-24:]}"
+
+
+def delete_index_entries(conn: Connection, sha256: str) -> None:
+    """Remove the command that this document belongs to from the index of names."""
+    conn.execute(delete(schema.ATTACHMENTS).where(_T.sha256 == index_owner(sha256)))

@@ -20,7 +20,7 @@ LOADED_MAX: Final = 2_000
 
 
 def find_jobs(
-    conn: Connection, wanted: SearchCriteria, limit: int, after: PageCursor | None
+    conn: Connection, wanted: SearchCriteria, limit: int, after: PageCursor | None, scanned_max: int = SCANNED_MAX
 ) -> tuple[list[Command], PageCursor | None]:
     """Return jobs that no longer wait for their approval, newest first, and where to continue if older ones remain.
 
@@ -29,7 +29,7 @@ def find_jobs(
     search = _JobSearch(conn, wanted)
     found: list[Command] = []
     for scanned, row in enumerate(candidates(conn, wanted.tenant, "", wanted.principal, after)):
-        if len(found) >= limit or scanned >= SCANNED_MAX or search.loaded >= LOADED_MAX:
+        if len(found) >= limit or scanned >= scanned_max or search.loaded >= LOADED_MAX:
             return found, after
         if root := search.job_of(row):
             found.append(root)

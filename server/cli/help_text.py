@@ -60,6 +60,8 @@ watch --all
 journal COMMAND
 acts --limit 20
 approvals --since 90d --csv
+history customer 41
+history Deployment shop/web
 reads
 preview publish proposal.json --content article.md
 preview propose refund arguments.json

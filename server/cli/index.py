@@ -32,6 +32,7 @@ SECTIONS: Final = {
         "why": CommandIndexEntry("status", "Explain a command's state and what to do next."),
         "watch": CommandIndexEntry("watch", "Follow a command until it ends or needs an operator."),
         "journal": CommandIndexEntry("status", "Show a command's event history."),
+        "history": CommandIndexEntry("_history", "Find who changed a row, a file or another object."),
         "reads": CommandIndexEntry("_reads", "List what agents have read from your systems."),
         "approvals": CommandIndexEntry("_approvals", "List or export who approved or rejected what."),
         "acts": CommandIndexEntry("acts", "List operator actions and check their signatures."),

@@ -1,10 +1,10 @@
-"""The History page: one row for each job, grouped by the day on which it was proposed."""
+"""The History page: one row for each job, grouped by the day of its write, and the changes to a searched object."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import partial
 from itertools import groupby
@@ -13,17 +13,21 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from starlette.responses import Response
 
-from execution.core._groups import is_group, listed_calls
+from execution.core._groups import is_group, listed_calls, progress_of
 from execution.core.command import Command
 from execution.proposal import CommandView
+from execution.store import _name_index, registry
+from execution.store.connection import Connection
 from execution.store.registry import PageCursor
 from execution.views._jobs import find_jobs, kinds_of_plan
-from execution.views.search import SearchCriteria
+from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
+from server.admin._change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes
 from server.console._undo import undo_offer
 from server.console.rendering import OperatorRequest, render_page
 from server.operators import approvers_for
 
 JOBS_MAX: Final = 30
+CHANGES_MAX: Final = 20
 BATCHES_MAX: Final = 8
 QUERY_CHARS_MAX: Final = 200
 CHECKED_CALLS_MAX: Final = 25
@@ -41,11 +45,11 @@ _STOPPED: Final = ("rejected", "cancelled", "approval_expired", "superseded", "r
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobRow:
-    """`calls` is 0 unless the job is a plan. `ended_at` is None while it is unfinished."""
+    """`calls` is 0 unless the job is a plan. `at` is the time of its last write, or else of its end or proposal."""
 
     view: CommandView
     proposed_at: datetime
-    ended_at: datetime | None
+    at: datetime
     calls: int
     servers: tuple[str, ...]
     offers_undo: bool
@@ -58,16 +62,23 @@ async def history_page(visit: OperatorRequest) -> Response:
     zone = _browser_zone(visit)
     chosen = {name: query.get(name, "").strip()[:QUERY_CHARS_MAX] for name in ("q", "result", "kind", "agent", "until")}
     after = parse_cursor(query.get("after", "")) or _end_of_day(chosen["until"], zone)
-    jobs, older = await _matching_jobs(visit, chosen, after)
+    found = ChangeSearch() if "after" in query else await _matching_changes(visit, chosen, zone)
+    scanned_max = SCANNED_AFTER_EXACT_MAX if found.changes else SCANNED_MAX
+    jobs, older = ([], None) if "before" in query else await _matching_jobs(visit, chosen, after, scanned_max)
     rows = [await _job_row(visit, root, view, zone) for root, view in jobs]
+    rows.sort(key=lambda row: row.at, reverse=True)
     today = datetime.fromtimestamp(visit.now_ms / 1000, zone).date()
-    days = groupby(rows, key=lambda row: row.proposed_at.date())
+    days = groupby(rows, key=lambda row: row.at.date())
     configured = {"article": settings.site, "service": settings.service, **settings.intent}
     return render_page(
         "history.html",
         visit,
         days=[(_day_heading(day, today), list(of_day)) for day, of_day in days],
         older=older,
+        found=found,
+        undoable=[each.root.command_id for each in found.changes if await undo_offer(visit, each.root) is None],
+        scope=SCOPE,
+        incomplete=INCOMPLETE,
         chosen=chosen,
         results=RESULTS,
         kinds=[kind for kind, section in configured.items() if section],
@@ -83,20 +94,42 @@ def parse_cursor(text: str) -> PageCursor | None:
     )
 
 
+async def _matching_changes(visit: OperatorRequest, chosen: Mapping[str, str], zone: tzinfo) -> ChangeSearch:
+    """Return one page of the changes to the searched object, without those that the filters exclude."""
+    before = _name_index.NEWEST
+    start = parse_cursor(visit.request.query_params.get("before", "")) or _end_of_day(chosen["until"], zone)
+    if start is not None and start.command_id.isprintable():
+        before = _name_index.Write(start.created_at_ms, start.command_id).position
+    found = await search_changes(visit.at, chosen["q"], limit=CHANGES_MAX, before=before)
+    return replace(found, changes=[each for each in found.changes if _passes_filters(each, chosen)])
+
+
+def _passes_filters(change: FoundChange, chosen: Mapping[str, str]) -> bool:
+    return (
+        _principal(chosen["agent"]) in ("", change.root.principal)
+        and chosen["kind"] in ("", change.root.object_kind)
+        and chosen["result"] in ("", _result_of(change.root, change.view))
+    )
+
+
+def _principal(agent: str) -> str:
+    return f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent
+
+
 async def _matching_jobs(
-    visit: OperatorRequest, chosen: Mapping[str, str], after: PageCursor | None
+    visit: OperatorRequest, chosen: Mapping[str, str], after: PageCursor | None, scanned_max: int
 ) -> tuple[list[tuple[Command, CommandView]], PageCursor | None]:
     """Only a command's view knows its result, so that filter is applied to a few batches of jobs."""
-    agent = chosen["agent"]
     wanted = SearchCriteria(
         tenant=visit.at.tenant,
         text=chosen["q"],
         object_kind=chosen["kind"],
-        principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent,
+        principal=_principal(chosen["agent"]),
     )
     jobs: list[tuple[Command, CommandView]] = []
     for _ in range(BATCHES_MAX):
-        roots, after = await visit.at.store.read(partial(find_jobs, wanted=wanted, limit=JOBS_MAX, after=after))
+        find = partial(find_jobs, wanted=wanted, limit=JOBS_MAX, after=after, scanned_max=scanned_max)
+        roots, after = await visit.at.store.read(find)
         for root in roots:
             view = await visit.at.status.view(root.command_id)
             if view is not None and chosen["result"] in ("", _result_of(root, view)):
@@ -126,14 +159,20 @@ async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zon
         offers_undo = is_approver and view.state in ("SUCCESS", "PARTLY_DONE")
     else:
         offers_undo = await undo_offer(visit, root) is None
+    written_at_ms = await visit.at.store.read(partial(_last_write_ms, root))
     return JobRow(
         view=view,
         proposed_at=datetime.fromtimestamp(root.created_at_ms / 1000, zone),
-        ended_at=datetime.fromtimestamp(root.completed_at_ms / 1000, zone) if root.completed_at_ms else None,
+        at=datetime.fromtimestamp((written_at_ms or root.completed_at_ms or root.created_at_ms) / 1000, zone),
         calls=len(calls),
         servers=kinds_of_plan(root) if calls else (),
         offers_undo=offers_undo,
     )
+
+
+def _last_write_ms(root: Command, conn: Connection) -> int | None:
+    calls = progress_of(registry.load_saga(conn, root.command_id)).calls if is_group(root) else ()
+    return _name_index.last_write_ms(conn, [root.command_id, *calls])
 
 
 def _browser_zone(visit: OperatorRequest) -> tzinfo:

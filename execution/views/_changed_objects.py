@@ -1,0 +1,128 @@
+"""Lists the objects that a command changed, and the names under which a search finds them."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from execution.core._all_changes import unpack
+from execution.core._attachments import full_receipt
+from execution.core._changes import Change, ChangeAction, ChangeValue
+from execution.core._check_fields import DIFF_FIELD
+from execution.core._groups import is_group
+from execution.core.command import SagaState, parse_receipt
+from execution.views._change_lists import signed_changes
+from execution.views.search import search_words
+
+_ROW: Final = "row"
+_TABLE_WORDS_MAX: Final = 3
+_PATH_PARTS_MAX: Final = 4
+_PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
+_SECTION: Final = re.compile(rf"^@@ (?:{'|'.join(ChangeAction)}) .* @@$", re.MULTILINE)
+_UNLISTED: Final = "(unlisted) "
+"""Starts the name of a table or kind of which a command only counted some objects. No search text has parentheses."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedObject:
+    """A change as its approver saw it. `diff` is its part of the signed diff, if its values are not stored with it."""
+
+    change: Change
+    diff: str = ""
+
+    def lines(self) -> list[str]:
+        """Return the removed and the added values, each after its sign."""
+        if self.diff:
+            return [line for line in self.diff.split("\n") if line.startswith(("-", "+"))]
+        return [*_value_lines("-", self.change.before), *_value_lines("+", self.change.after)]
+
+    def contains(self, text: str) -> bool:
+        """Whether the name or a changed value contains this normalized text."""
+        return text in normalize(" ".join([self.change.name, *self.lines()]))
+
+
+def normalize(text: str) -> str:
+    """Return a name or a search text in a form that ignores case, quotes and spacing."""
+    return " ".join(search_words(_PUNCTUATION.sub(" ", text)))
+
+
+def changed_objects(saga: SagaState) -> list[ChangedObject]:
+    """Return what a single call's checks listed. Empty for a plan, whose calls are commands, and after erasure."""
+    if is_group(saga.root):
+        return []
+    results = [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
+    return [each for data in results for each in _objects_of_result(data)]
+
+
+def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:
+    if every := unpack([data]):
+        return [ChangedObject(change) for change in every]
+    changes = signed_changes([data]).changes
+    diff = str(data.get(DIFF_FIELD, ""))
+    sections = _SECTION.split(diff)[1:]
+    if not sections and len(changes) == 1:
+        sections = diff.split("\n", 2)[2:]
+    sections += [""] * len(changes)
+    paired = zip(changes, sections, strict=False)
+    return [ChangedObject(change, section) for change, section in paired if change.action is not ChangeAction.UNKNOWN]
+
+
+def _value_lines(sign: str, value: ChangeValue) -> list[str]:
+    if isinstance(value, Mapping):
+        return [f"{sign}{name}: {json.dumps(each, ensure_ascii=False)}" for name, each in value.items()]
+    return [sign + line for line in (value or "").splitlines()]
+
+
+def names_of(change: Change) -> set[str]:
+    """Return the normalized texts that find this change."""
+    if change.kind == _ROW:
+        return set(_row_names(change.key or change.name)) - {""}
+    paths = [path for name in (change.key or change.name, change.destination) for path in _path_endings(name)]
+    return {normalize(f"{kind} {path}") for kind in ("", change.kind) for path in ("", *paths)} - {""}
+
+
+def _row_names(name: str) -> Iterator[str]:
+    """Yield the row's name, its table's, and the name without the label that older releases put in parentheses."""
+    head, *parenthesized = name.split(" (")
+    yield from _first_words(normalize(head))
+    yield normalize(head)
+    yield normalize(" ".join([head, *parenthesized[:1]]))
+    yield normalize(name)
+
+
+def _first_words(text: str) -> list[str]:
+    """A table's name can have several words, so each beginning of the text may be one."""
+    words = text.split()
+    return [" ".join(words[:count]) for count in range(1, min(len(words), _TABLE_WORDS_MAX + 1))]
+
+
+def _path_endings(path: str) -> list[str]:
+    parts = path.split("/")
+    return [path, *("/".join(parts[-count:]) for count in range(1, _PATH_PARTS_MAX + 1))]
+
+
+def indexed_names(objects: Sequence[ChangedObject]) -> set[str]:
+    """Return all names of a command's objects. Where objects are only counted, their table or kind is marked."""
+    names = {name for each in objects for name in names_of(each.change)}
+    for counted in (each.change for each in objects if is_counted(each.change)):
+        if counted.kind != _ROW:
+            groups = {normalize(counted.kind)}
+        elif counted.name:
+            groups = names_of(counted)
+        else:
+            groups = {table for each in objects for table in _first_words(normalize(each.change.name))[:1]}
+        names |= {_UNLISTED + group for group in groups}
+    return names
+
+
+def is_counted(change: Change) -> bool:
+    """Whether the entry stands for objects that are not listed one by one."""
+    return change.count > 1 or not change.name
+
+
+def names_to_look_up(text: str) -> list[str]:
+    """Return a normalized search text, and the marks of the commands that may have changed it without listing it."""
+    return [text, *(_UNLISTED + group for group in _first_words(text))]
