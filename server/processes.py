@@ -220,8 +220,6 @@ async def _run_worker_and_jobs(
     from execution.api._read_runner import ReadRunner
     from server.doctor.clock import record_clock_readings
     from server.intents.ports import configured_secrets, worker_systems
-    from server.jobs._name_index import index_periodically
-    from server.jobs._saved_values import expire_periodically
     from server.jobs._server_checks import ServerWatch
     from server.jobs.presence import report_presence, share_intent_versions
 
@@ -236,14 +234,15 @@ async def _run_worker_and_jobs(
         if isinstance(bus, NetworkBus):
             bus.is_busy = lambda: worker.draining or worker.is_busy()
         duties: dict[str, Duty] = {"tick": partial(tick_periodically, at)}
-        duties["reads"] = partial(ReadRunner(worker.env, outside.ports, idle_poll(at)).run, stop)
+        reader = ReadRunner(
+            worker.env, outside.ports, idle_poll(at), kept_days=at.config.settings.retention.read_arguments_days
+        )
+        duties["reads"] = partial(reader.run, stop)
         first_heartbeat = asyncio.Event()
         duties["presence"] = partial(report_presence, at, worker, stop, health.reached_journal, first_heartbeat.set)
         if at.config.uses_postgresql and at.config.settings.intent:
             duties["intent versions"] = partial(share_intent_versions, at)
-        duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
-        duties["name index"] = partial(index_periodically, at)
-        duties["saved values"] = partial(expire_periodically, at)
+        duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at) | _upkeep_jobs(at)
         duties |= _schedule_check_jobs(at, outside.ports, worker.env) | _readiness_jobs(at, worker.env)
         if checks_servers and at.catalog.servers:
             duties["server checks"] = ServerWatch(at, outside.ports).run
@@ -317,6 +316,13 @@ def _readiness_jobs(at: Installation, worker: WorkerContext) -> dict[str, Duty]:
     from execution.engine._readiness import Follower
 
     return {"readiness": Follower(worker, at.tenant, idle_poll(at)).run}
+
+
+def _upkeep_jobs(at: Installation) -> dict[str, Duty]:
+    from server.jobs._name_index import index_periodically
+    from server.jobs._saved_values import expire_periodically
+
+    return {"saved values": partial(expire_periodically, at), "name index": partial(index_periodically, at)}
 
 
 def _checkpoint_jobs(at: Installation) -> dict[str, Duty]:

@@ -41,9 +41,11 @@ _ERROR_CODE: Final = re.compile(r"[a-z0-9_.-]{1,64}")
 
 
 class ReadRunner:
-    """One worker's executor of reads."""
+    """One worker's executor of reads. It keeps their arguments and row counts for `kept_days`, or else for an hour."""
 
-    def __init__(self, env: WorkerContext, ports: Ports, idle: IdlePoll | None = None) -> None:
+    def __init__(self, env: WorkerContext, ports: Ports, idle: IdlePoll | None = None, *, kept_days: int = 0) -> None:
+        self._kept_ms = max(kept_days * _reads.DAY_MS, _reads.CONTENT_KEPT_MS)
+        self._purged_until_ms = 0
         self._env = env
         self._idle = idle or IdlePoll((), env.clock.now_ms)
         self._ports = ports
@@ -81,10 +83,18 @@ class ReadRunner:
     async def purge(self) -> bool:
         """Delete one batch of expired content and records. Return whether there was any."""
         store = self._env.store
-        contents, rows = await store.read(partial(_reads.expired_read_ids, now_ms=self._env.clock.now_ms()))
-        if contents or rows:
-            await store.transact(lambda conn: _reads.purge(conn, contents, rows), locks=_reads.LOCKS)
-        return bool(contents or rows)
+        now_ms = self._env.clock.now_ms()
+        kept_since_ms = now_ms - self._kept_ms
+        contents, rows = await store.read(partial(_reads.expired_read_ids, now_ms=now_ms, kept_ms=self._kept_ms))
+        contents += await store.read(
+            partial(_reads.expired_summary_ids, since_ms=self._purged_until_ms, before_ms=kept_since_ms)
+        )
+        if not contents and not rows:
+            self._purged_until_ms = kept_since_ms
+            return False
+        summaries = await store.read(partial(_reads.summaries_of, command_ids=contents, since_ms=kept_since_ms))
+        await store.transact(lambda conn: _reads.purge(conn, contents, rows, summaries), locks=_reads.LOCKS)
+        return True
 
     async def _claim_pending_reads(self, *, signalled: bool) -> list[ReadRecord]:
         """A poll usually finds nothing, so it looks first and does not take the write lock."""

@@ -9,7 +9,8 @@ or not a process lived to record that.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Sequence
+import json
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final, NamedTuple
 
@@ -17,11 +18,13 @@ from sqlalchemy import Connection, and_, bindparam, delete, func, insert, litera
 
 from capabilities._reads import read_resource
 from execution.core.states import State
+from execution.store import artifacts
 from execution.store.schema import READS
 from execution.store.statements import CompiledQuery
 
 CONTENT_KEPT_MS: Final = 3_600_000
-ROW_KEPT_MS: Final = 30 * 86_400_000
+DAY_MS: Final = 86_400_000
+ROW_KEPT_MS: Final = 30 * DAY_MS
 PURGE_BATCH: Final = 200
 TIMED_OUT: Final = "read_timeout"
 REFUSED: Final = "REFUSED"
@@ -29,8 +32,17 @@ REFUSED: Final = "REFUSED"
 RECHECK: Final = ("remit", "recheck-diff")
 """The intent and operation of the requests of `_rechecks`, which are not an agent's reads."""
 LOCKS: Final = ("reads",)
+_SUMMARY: Final = '{"kept_arguments":'
+"""After an hour, a read whose arguments are kept has none in `arguments`, and a `ReadSummary` as its result."""
 _R: Final = READS.c
 _OPEN: Final = (State.QUEUED.value, State.RUNNING.value)
+
+
+class ReadSummary(NamedTuple):
+    """A read's arguments as JSON, and the number of rows that it returned if its result was a table."""
+
+    arguments: str | None = None
+    rows: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,7 +96,21 @@ class ReadRecord:
         read = self
         if read.is_open and now_ms >= read.deadline_at_ms:
             read = replace(read, state=State.FAILED.value, error_code=TIMED_OUT)
-        return replace(read, arguments=None, result=None) if now_ms - read.created_at_ms > CONTENT_KEPT_MS else read
+        if now_ms - read.created_at_ms > CONTENT_KEPT_MS or read._has_summary:
+            return replace(read, arguments=None, result=None)
+        return read
+
+    @property
+    def _has_summary(self) -> bool:
+        return self.arguments is None and (self.result or "").startswith(_SUMMARY)
+
+    def summary(self) -> ReadSummary:
+        """Return what may outlive the result. Call it on the stored record, not on that of `as_of`."""
+        result = json.loads(self.result or "{}")
+        if self._has_summary:
+            return ReadSummary(result["kept_arguments"], result["rows"])
+        rows = result.get("rows") if isinstance(result, dict) else None
+        return ReadSummary(self.arguments, len(rows) if isinstance(rows, list) else None)
 
 
 _FIELDS: Final = tuple(field.name for field in fields(ReadRecord))
@@ -189,29 +215,43 @@ def find_base(
     own = (_R.tenant == tenant, _R.principal == principal, _R.created_at_ms >= now_ms - CONTENT_KEPT_MS)
     named = select(READS).where(*own, _R.place == place, _R.base_version == base_version)
     row = conn.execute(named.order_by(_R.created_at_ms.desc()).limit(1)).first()
-    return None if row is None else ReadRecord(**row._mapping)
+    return None if row is None else ReadRecord(**row._mapping).as_of(now_ms)
 
 
-def recent(
-    conn: Connection, tenant: str, now_ms: int, limit: int, *, principal: str | None = None, place: str | None = None
-) -> list[ReadRecord]:
-    """Return the newest reads, without their results."""
-    wanted = select(*(column for column in _R if column is not _R.result)).where(_R.tenant == tenant)
-    wanted = wanted.where(_R.operation != RECHECK[1])
-    for column, value in ((_R.principal, principal), (_R.place, place)):
-        wanted = wanted if value is None else wanted.where(column == value)
-    rows = conn.execute(wanted.order_by(_R.created_at_ms.desc(), _R.command_id.desc()).limit(limit))
-    return [ReadRecord(**row._mapping).as_of(now_ms) for row in rows]
-
-
-def expired_read_ids(conn: Connection, now_ms: int) -> tuple[list[str], list[str]]:
+def expired_read_ids(conn: Connection, now_ms: int, kept_ms: int = 0) -> tuple[list[str], list[str]]:
     """Return one batch of the reads whose content has expired, and one of those whose record has."""
     ids = select(_R.command_id).limit(PURGE_BATCH)
     contents = ids.where(_R.arguments.is_not(None), _R.created_at_ms < now_ms - CONTENT_KEPT_MS)
-    return list(conn.scalars(contents)), list(conn.scalars(ids.where(_R.created_at_ms < now_ms - ROW_KEPT_MS)))
+    rows = ids.where(_R.created_at_ms < now_ms - max(ROW_KEPT_MS, kept_ms))
+    return list(conn.scalars(contents)), list(conn.scalars(rows))
 
 
-def purge(conn: Connection, contents: Collection[str], rows: Collection[str]) -> None:
-    """Delete what `expired_read_ids` returned."""
-    conn.execute(update(READS).where(_R.command_id.in_(contents)).values(arguments=None, result=None))
+def expired_summary_ids(conn: Connection, since_ms: int, before_ms: int) -> list[str]:
+    """Return one batch of the reads of this period that still have a summary."""
+    in_period = (_R.created_at_ms >= since_ms, _R.created_at_ms < before_ms)
+    found = select(_R.command_id).where(*in_period, _R.arguments.is_(None), _R.result.is_not(None))
+    return list(conn.scalars(found.limit(PURGE_BATCH)))
+
+
+def summaries_of(conn: Connection, command_ids: Collection[str], since_ms: int) -> dict[str, str]:
+    """Return the text that replaces the result of each of these reads that is not older than that."""
+    found = {}
+    for row in conn.execute(_WHOLE.where(_R.command_id.in_(command_ids), _R.created_at_ms >= since_ms)):
+        read = _parse_read_row(row)
+        summary = read.summary()
+        found[read.command_id] = json.dumps({"kept_arguments": summary.arguments, "rows": summary.rows})
+    return found
+
+
+def purge(
+    conn: Connection, contents: Collection[str], rows: Collection[str], summaries: Mapping[str, str] | None = None
+) -> None:
+    """Delete what `expired_read_ids` returned, and store these summaries unless their reads were erased meanwhile."""
+    artifacts._enable_secure_delete(conn)
+    summaries = summaries or {}
+    for command_id, summary in summaries.items():
+        unerased = update(READS).where(_R.command_id == command_id, _R.arguments.is_not(None))
+        conn.execute(unerased.values(arguments=None, result=summary))
+    cleared = [command_id for command_id in contents if command_id not in summaries]
+    conn.execute(update(READS).where(_R.command_id.in_(cleared)).values(arguments=None, result=None))
     conn.execute(delete(READS).where(_R.command_id.in_(rows)))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, func, select
 
 from execution.core._attachments import AttachmentKind
 from execution.store import _attachments, artifacts, registry, schema
@@ -39,6 +39,17 @@ def load_saved_values(conn: Connection, root_id: str) -> SavedValues:
         return dict(json.loads(found.content)["readings"]) if found and found.content else None
 
     return SavedValues(before=readings(AttachmentKind.BEFORE), after=readings(AttachmentKind.AFTER))
+
+
+def saved_at_ms(conn: Connection, root_ids: Collection[str]) -> int | None:
+    """Return when the newest earlier value of these commands was saved, or None if none is stored any more."""
+    attached, stored = schema.ATTACHMENTS.c, schema.ARTIFACTS.c
+    newest = (
+        select(func.max(stored.created_at_ms))
+        .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, attached.sha256 == stored.sha256)
+        .where(attached.root_id.in_(root_ids), attached.kind == AttachmentKind.BEFORE.value)
+    )
+    return conn.scalar(newest.where(stored.content.is_not(None)))
 
 
 def _position(conn: Connection, step_id: str) -> int:

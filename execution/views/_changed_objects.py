@@ -21,6 +21,8 @@ _ROW: Final = "row"
 _TABLE_WORDS_MAX: Final = 3
 _PATH_PARTS_MAX: Final = 4
 _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
+_COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown)?$")
+"""Follows the table's name in an entry that only counts rows."""
 _SECTION: Final = re.compile(rf"^@@ (?:{'|'.join(ChangeAction)}) .* @@$", re.MULTILINE)
 _UNLISTED: Final = "(unlisted) "
 """Starts the name of a table or kind of which a command only counted some objects. No search text has parentheses."""
@@ -79,7 +81,7 @@ def _value_lines(sign: str, value: ChangeValue) -> list[str]:
 def names_of(change: Change) -> set[str]:
     """Return the normalized texts that find this change."""
     if change.kind == _ROW:
-        return set(_row_names(change.key or change.name)) - {""}
+        return set(_row_names(change.key or _COUNT.sub("", change.name))) - {""}
     paths = [path for name in (change.key or change.name, change.destination) for path in _path_endings(name)]
     return {normalize(f"{kind} {path}") for kind in ("", change.kind) for path in ("", *paths)} - {""}
 
@@ -120,7 +122,7 @@ def indexed_names(objects: Sequence[ChangedObject]) -> set[str]:
 
 def is_counted(change: Change) -> bool:
     """Whether the entry stands for objects that are not listed one by one."""
-    return change.count > 1 or not change.name
+    return change.count > 1 or not change.name or (not change.key and _COUNT.search(change.name) is not None)
 
 
 def names_to_look_up(text: str) -> list[str]:

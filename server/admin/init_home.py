@@ -317,6 +317,10 @@ port = {console_port}
 [audit]
 every_h = 24
 
+[retention]
+# Days to keep each read's arguments, such as its SQL, and its row count. Results are kept for one hour.
+read_arguments_days = 30
+
 [checkpoints]
 file = "checkpoints/journal.notes"
 
@@ -512,6 +516,8 @@ every_h = 24
 # Set older_than_days to archive finished commands daily. `remit archive` does the same on demand.
 # older_than_days = 180
 folder = "archives"
+# Days to keep each read's arguments, such as its SQL, and its row count. Results are kept for one hour.
+read_arguments_days = 30
 
 [alerts]
 # Lists to alert when an operator is needed, and the minimum number of minutes between alerts.

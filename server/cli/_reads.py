@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli.options import HomeOption, JsonOption, with_installation
-from server.cli.output import Output, render_table, text_line
+from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator, with_installation
+from server.cli.output import Output, pluralize, render_table, text_line
+from server.configuration.roles import OperatorVerb
+from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from server.installation import Installation
@@ -23,16 +25,40 @@ def list_reads(
     site: Annotated[str | None, typer.Option("--site", "--place", help="Filter by site or place.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    search: Annotated[str, typer.Option("--search", help="Only reads with this ID, or this text in an argument.")] = "",
+    erase: Annotated[bool, typer.Option("--erase", help="Erase the arguments and results of all matches.")] = False,
+    reason: ReasonOption = "erased by an operator",
+    yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,
+    operator: OperatorOption = None,
 ) -> None:
     """List what agents have read from your systems.
 
-    Newest first. Arguments and results are kept for one hour, and the rest for 30 days. `remit status ID --json` shows
-    a result.
+    Newest first. Results are kept for one hour, and `remit status ID --json` shows one. Arguments and row counts are
+    kept as long as `read_arguments_days` says, which is 30 days in a new home.
     """
-    from server.admin._read_log import recent_reads
+    from server.admin._read_log import describe_retention, erasable_read_ids, erase_reads, recent_reads
+
+    if erase and not search.strip():
+        fix = "Add --search with a read's ID or the text to look for."
+        raise CommandFailed("usage", "--erase needs --search.", fix, ExitCode.USAGE)
+
+    async def run_erasure(at: Installation) -> None:
+        from server.cli.artifact import _confirm_erasure, _finish_erasure
+        from server.jobs.archive import ErasureResult
+
+        who = acting_operator(at, operator, OperatorVerb.ARTIFACT_ERASE)
+        found = await erasable_read_ids(at, search, agent=agent, place=site)
+        if not found:
+            raise CommandFailed("not_found", "Nothing was erased: no read has this ID or this text in its arguments.")
+        _confirm_erasure(f"arguments of {pluralize(len(found), 'read')}", yes=yes, as_json=as_json)
+        async with who.attempt(pluralize(len(found), "read"), reason=reason):
+            await erase_reads(at, found)
+        data, rest = _finish_erasure(at, ErasureResult(commands=tuple(found), absent=()))
+        said = f"Erased the arguments and results of {pluralize(len(found), 'read')}.{rest}"
+        Output(as_json).show(data, text_line(said))
 
     async def run_reads(at: Installation) -> None:
-        found = await recent_reads(at, limit, agent=agent, place=site)
+        found = await recent_reads(at, limit, agent=agent, place=site, text=search)
         rows = [
             (
                 one["command_id"],
@@ -40,11 +66,13 @@ def list_reads(
                 one["agent"],
                 f"{one['intent']}/{one['place']}",
                 one["outcome"],
+                "" if one["rows"] is None else str(one["rows"]),
                 one["summary"],
             )
             for one in found
         ]
-        heads = ["command", "time", "agent", "place", "outcome", "request"]
-        Output(as_json).show({"reads": found}, render_table(heads, rows) if rows else text_line("No reads were found."))
+        heads = ["command", "time", "agent", "place", "outcome", "rows", "request"]
+        nothing = f"No reads were found. {describe_retention(at)}" if search else "No reads were found."
+        Output(as_json).show({"reads": found}, render_table(heads, rows) if rows else text_line(nothing))
 
-    with_installation(home, run_reads)
+    with_installation(home, run_erasure if erase else run_reads)

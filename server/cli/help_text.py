@@ -63,6 +63,8 @@ approvals --since 90d --csv
 history customer 41
 history Deployment shop/web
 reads
+reads --search customer
+reads --search ann@example.com --erase
 preview publish proposal.json --content article.md
 preview propose refund arguments.json
 preview withdraw COMMAND

@@ -621,12 +621,14 @@ class ExternalSystemAuditSection(ConfigSection):
 
 
 class RetentionSection(ConfigSection):
-    """Archiving of finished commands."""
+    """Archiving of finished commands, and the record of reads."""
 
     older_than_days: float | None = Field(default=None, ge=1, le=36_500)
     """Archive commands daily once they are this old. If unset, only `remit archive` does."""
     folder: str = "archives"
     """Directory for the archive files."""
+    read_arguments_days: int = Field(default=0, ge=0, le=3_650)
+    """Days to keep each read's arguments, such as its SQL, and its row count. 0 means one hour. New homes set 30."""
 
 
 class AlertsSection(ConfigSection):

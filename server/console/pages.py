@@ -29,7 +29,7 @@ from execution.views.search import SearchCriteria, search
 from server.admin import approvals
 from server.admin._approval_notes import approval_notes
 from server.admin._live_article import live_article
-from server.admin._read_log import recent_reads
+from server.admin._read_log import describe_retention, recent_reads
 from server.admin._recheck import recheck_diff
 from server.admin._revisions import RevisionComparison, compare_with_rejected
 from server.admin._similar_calls import similar_calls
@@ -42,6 +42,7 @@ from server.admin.names import workflows_named
 from server.admin.signing import OPERATOR, act_json
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console import signing
+from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
 from server.console._overlap import overtaken
@@ -138,6 +139,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         in_plan=link_of(saga.root),
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
+        stored=await stored_values(visit.at, saga),
         view=view,
         saga=saga,
         timeline=timeline,
@@ -320,10 +322,19 @@ async def actions_page(visit: OperatorRequest) -> Response:
     """List operator actions with their signature checks, and the reads of agents."""
     believed = known_operators(visit.at.config.settings)
     acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX))
-    reads = await recent_reads(visit.at, ACTS_MAX)
+    search = visit.request.query_params.get("q", "").strip()[:QUERY_CHARS_MAX]
+    reads = await recent_reads(visit.at, ACTS_MAX, text=search)
     subjects = await load_views(visit, [act.subject for act in acts if act.subject.startswith("cmd_")][:LISTED_MAX])
     titles = {view.command_id: view.short_title for view in subjects}
-    return render_page("acts.html", visit, acts=[act_json(act, believed) for act in acts], reads=reads, titles=titles)
+    return render_page(
+        "acts.html",
+        visit,
+        acts=[act_json(act, believed) for act in acts],
+        reads=reads,
+        titles=titles,
+        search=search,
+        retention=describe_retention(visit.at),
+    )
 
 
 async def not_found_page(visit: OperatorRequest) -> Response:

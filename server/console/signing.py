@@ -27,6 +27,7 @@ from server.admin.freezes import describe_scope
 from server.admin.lookup import find_review, find_status
 from server.admin.signing import OPERATOR, next_act_time_ms, unsigned_act
 from server.configuration.roles import OperatorVerb
+from server.console._erasure import erase_signed
 from server.console._queue import next_page
 from server.console._rulings import answers_of, ruling_consequence
 from server.console.rendering import OperatorRequest, render_page
@@ -80,6 +81,12 @@ OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
             does="Submit ruling",
             means="A worker applies your ruling.",
             takes=("verdict", "reason"),
+        ),
+        OperatorVerb.ARTIFACT_ERASE: ActionWording(
+            does="Erase stored values",
+            means="Remit permanently deletes this command's title, arguments, old and new values and results, and "
+            "those of its undo. It can then no longer be undone, or found by what it changed. Who proposed and "
+            "approved it remains. Your systems and backups are not changed.",
         ),
         OperatorVerb.FREEZE_ON: ActionWording(
             does="Freeze", means="New writes stop immediately. Status checks continue."
@@ -187,6 +194,9 @@ async def perform_action(visit: OperatorRequest, form: Mapping[str, str]) -> str
     try:
         if act.verb == OperatorVerb.WITHDRAW:
             return await _submit_withdrawal(visit, signed)
+        if act.verb == OperatorVerb.ARTIFACT_ERASE:
+            visit.session.told = await erase_signed(visit.at, signed)
+            return _subject_path(act)
         await apply_signed_act(visit.at, signed)
     except CommandFailed:
         visit.session.store_unsigned_act(act)

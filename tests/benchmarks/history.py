@@ -19,13 +19,14 @@ from execution.api._undo_guard import _was_replaced
 from execution.core._undo_projection import UndoProjection
 from execution.core.identity import generation_suffix
 from execution.sagas.publishing.take_over import check_take_over
-from execution.store import _rule_totals, registry, schema
+from execution.store import _name_index, _rule_totals, registry, schema
 from server.admin.approval_rules import list_rules
 from server.admin.names import resolve_id
 from server.agent_api._earlier_edits import earlier_edits
 from server.agent_api._site_queries import _own_draft_id, _owning_article
 from server.agent_api.tools import IncomingToolCall
 from server.console.app import console_app
+from server.jobs._name_index import index_next_batch
 from server.transport.metrics import Metrics
 from tests.benchmarks.baselines import Unavailable
 from tests.desk import furnish
@@ -94,6 +95,13 @@ def copied_value(column, kind, name):
     return changed.get(kind, {}).get(column.name, column)
 
 
+def index_rows(tenant, root_id, numbers, conn):
+    """Index each copy as the change of another row of one table."""
+    for number in numbers:
+        write = _name_index.Write(number, copy_id(root_id, number))
+        _name_index.add(conn, tenant, write, ["customer", f"customer {number}"], None)
+
+
 def backdate(conn):
     """Leave room for the copies before the present, and give the refunds a target, as a wrapped call has."""
     c = schema.COMMANDS.c
@@ -144,8 +152,12 @@ class History(Shop):
             for root_id, (kind, share) in self.originals.items():
                 numbers = range(first // share + 1, min(first + BATCH, size) // share + 1)
                 await store.transact(partial(copy_commands, root_id, kind, numbers))
+            numbers = range(first + 1, min(first + BATCH, size) + 1)
+            await store.transact(partial(index_rows, self.at.tenant, next(iter(self.originals)), numbers))
             with patch.object(_rule_totals, "STORED_APPROVALS_MAX", 3 * BATCH):  # real calls keep the totals current
                 await store.transact(partial(view.rule.is_within_budget, now_ms=self.at.clock.now_ms()))
+        while await index_next_batch(self.at):
+            pass
         self.size, self.last_repeat = size, copy_id(self.repeated, size)
 
     async def reads(self):
@@ -200,6 +212,8 @@ class History(Shop):
         return {
             "search by exact name": partial(page, "/commands?q=crate", newest_repeat),
             "search, many matches": partial(page, "/commands?q=parcel0", "parcel0"),
+            "search by row": partial(page, "/history?q=customer+41", copy_id(next(iter(self.originals)), 41)),
+            "search by table": partial(page, "/history?q=customer", copy_id(next(iter(self.originals)), self.size)),
             "an object's name as ID": name,
             "/metrics": scrape,
             "remit rule ls": rules,
