@@ -42,8 +42,9 @@ class ChangedObject:
         return [*_value_lines("-", self.change.before), *_value_lines("+", self.change.after)]
 
     def contains(self, text: str) -> bool:
-        """Whether the name or a changed value contains this normalized text."""
-        return text in normalize(" ".join([self.change.name, *self.lines()]))
+        """Whether the name or a changed value has these normalized words. `customer 4` is not in `customer 41`."""
+        values = normalize(" ".join([self.change.name, *self.lines()]))
+        return re.search(rf"(?<!\w){re.escape(text)}(?!\w)", values) is not None
 
 
 def normalize(text: str) -> str:

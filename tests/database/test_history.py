@@ -70,6 +70,7 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
             "555-0199": [undo, note],
             "product 157": [prices],
             "product 301": [],
+            "555-01": [],
             "ticket 7": [deletion["command_id"]],
             "message 1": [deletion["command_id"]],
         }

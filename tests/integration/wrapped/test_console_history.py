@@ -5,6 +5,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
+from execution.store import schema
 from server.console import _history
 from tests.integration.plans import conftest as plans
 from tests.integration.wrapped.console import operating
@@ -68,6 +69,11 @@ async def test_history_has_one_row_for_each_job(desk, notes, monkeypatch):
         page = await operator.get("/history")
         assert (jobs(page), undo_buttons(page)) == ([undo, rejected, broken, tidy], [])
         assert jobs(await operator.get("/history?result=undone")) == [tidy]
+        for name, action in (("b.md", "edited"), ("a.md", "moved"), ("<c>.md", "moved")):
+            undoing, undone = (await desk.asks("history", name)).document["changes"]
+            assert (undoing["plan_id"], undone["plan_id"], undone["objects"][0]["action"]) == (undo, tidy, action)
+            assert undone["undone_by"] == undoing["command_id"]
+        assert (await desk.asks("history", "no.md")).document["changes"] == []
         assert re.search("Last write .*: .*\\.md", text(await operator.get("/systems")))
 
         monkeypatch.setattr(_history, "JOBS_MAX", 3)
@@ -80,3 +86,16 @@ async def test_history_has_one_row_for_each_job(desk, notes, monkeypatch):
             page = await operator.get("/history", Cookie=f"__Host-remit={operator.cookie}; remit-zone={cookie}")
             local = datetime.fromtimestamp(created_s, ZoneInfo(zone))
             assert re.search(f"day, {local.day} {local:%B} Undo.* {local:%H:%M} .* Times are in ", text(page)), zone
+
+
+async def test_history_shows_the_time_of_the_write(desk, notes):
+    await desk.wrapped("files", command=notes.server)
+    async with plans.planning(desk) as agent, operating(desk) as operator:
+        status = await propose(agent, notes.write("d.md", "x"))
+        await desk.approve(status)
+        await agent.ended(status)
+        earlier = schema.COMMANDS.update().values(created_at_ms=schema.COMMANDS.c.created_at_ms - 3_600_000)
+        await operator.at.store.transact(lambda conn: conn.execute(earlier).rowcount)
+        (change,) = (await desk.asks("history", "d.md")).document["changes"]
+        written = datetime.fromisoformat(change["written_at"])
+        assert re.search(f"{written:%H:%M} · writer .* proposed ", text(await operator.get("/history")))
