@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from execution.core._attachments import full_receipt
 from execution.core._check_fields import STARTUP_FIELD
+from execution.core._groups import listed_calls
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.events import canonical
 from execution.core.states import CommandKind
@@ -137,6 +138,17 @@ def wait_verdict(seen: Observation, now_ms: int, deadline_ms: int) -> WaitVerdic
     if is_hopeless or state is ReadinessState.REVERTED or now_ms >= deadline_ms:
         return WaitVerdict.GIVE_UP
     return WaitVerdict.WAIT
+
+
+def awaited_positions(group: Command, finished: int) -> range:
+    """Return the calls that a plan checks after that many have finished: all parts of the last request, or none."""
+    listed = listed_calls(group)
+    if not finished or CONTINUES in listed[finished - 1]:
+        return range(0)
+    first = finished
+    while first > 1 and CONTINUES in listed[first - 2]:
+        first -= 1
+    return range(first, finished + 1)
 
 
 def startup_in(results: Iterable[Mapping[str, Any]]) -> Startup | None:

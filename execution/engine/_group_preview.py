@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
@@ -26,9 +26,11 @@ from execution.core.events import canonical
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine._rollback_promises import RollbackPromises
-from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.store._groups import load_documents
 from execution.store.connection import Connection
+
+if TYPE_CHECKING:  # commands that only read a status import this module
+    from execution.engine.leased_saga import LeasedSaga, WorkerContext
 
 DAMAGED: Final = "plan_damaged"
 DIFF: Final = DIFF_FIELD

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.catalog import Catalog
 from execution.core._attachments import AttachmentKind
@@ -19,11 +19,13 @@ from execution.core._readings import Reading, Readings, from_document, to_docume
 from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports
 from execution.store import registry
 from execution.store._saved_values import load_saved_values
 from execution.store.connection import Connection
+
+if TYPE_CHECKING:  # commands that only read a status import this module
+    from execution.engine.leased_saga import LeasedSaga, WorkerContext
 
 AS_LEFT: Final = Reading.of(None).digest
 """The digest of a call whose objects are as it left them."""

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.core._groups import Progress, listed_calls
+from execution.core._groups import Progress
 from execution.core._readiness import (
-    CONTINUES,
     Observation,
     Readiness,
     ReadinessState,
     WaitVerdict,
+    awaited_positions,
     startup_of,
     wait_verdict,
     write_step,
@@ -70,17 +70,6 @@ async def find_holdup(env: WorkerContext, group: Command, progress: Progress, ne
         if verdict is WaitVerdict.WAIT:
             holdup = holdup or Holdup(position, found, False, poll_s)
     return holdup
-
-
-def awaited_positions(group: Command, finished: int) -> range:
-    """Return the calls that a plan checks after that many have finished: all parts of the last request, or none."""
-    listed = listed_calls(group)
-    if not finished or CONTINUES in listed[finished - 1]:
-        return range(0)
-    first = finished
-    while first > 1 and CONTINUES in listed[first - 2]:
-        first -= 1
-    return range(first, finished + 1)
 
 
 def _awaited_calls(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry, UndoOutlook
@@ -14,8 +14,10 @@ from execution.core._undo_projection import may_be_same_name, may_be_within
 from execution.core.command import StepContext
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell
-from execution.engine.leased_saga import WorkerContext
 from execution.ports import Ports
+
+if TYPE_CHECKING:  # commands that only read a status import this module
+    from execution.engine.leased_saga import WorkerContext
 
 NOT_READ: Final = "Remit could not read the object in advance, so it cannot promise an undo."
 

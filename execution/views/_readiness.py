@@ -16,13 +16,13 @@ from execution.core._readiness import (
     Readiness,
     ReadinessState,
     Startup,
+    awaited_positions,
     startup_of,
     write_step,
 )
 from execution.core._undo_order import UNDO_FIRST
 from execution.core.command import SagaState
 from execution.core.states import State
-from execution.engine._group_waits import awaited_positions
 from execution.proposal import CommandView, SystemMessage
 from execution.store import registry
 from execution.store._readiness import load_observation
