@@ -45,6 +45,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "typing:Any",
         "weakref:WeakValueDictionary",
     ),
+    "execution.engine.reauthorization": (
+        "execution.engine.leased_saga:LeasedSaga",
+        "execution.engine.leased_saga:WorkerContext",
+    ),
     "execution.engine.rulings": ("execution.core._readings:STATE_UNCLEAR",),
     "execution.store.readers": ("execution.store.engine:read_snapshot", "execution.store.engine:reader_engine"),
     "execution.store.registry": ("execution.core.states:EffectClass",),

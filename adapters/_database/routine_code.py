@@ -201,4 +201,5 @@ def _table_use(text: Fragment, index: int) -> Use | None:
             return "update"
         case (_, "from" | "join") | ("from" | "join", "("):
             return "select"
-    return None
+        case _:
+            return None

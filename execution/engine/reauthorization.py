@@ -14,7 +14,7 @@ import hashlib
 import json
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from execution.core._groups import GroupLink, link_of
 from execution.core.command import Command, SagaState
@@ -22,7 +22,6 @@ from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.next_action import UNSTARTED, forward_rows
 from execution.core.states import CommandKind, CompensationState, EffectClass, Phase, State
 from execution.core.unit_of_work import Authorization
-from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy import signed_acts as acts
 from execution.policy.fence import command_scopes
 from execution.store import registry
@@ -31,6 +30,9 @@ from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused
 from execution.store.incarnation import expiry_clock_ms
 from execution.store.units import FREEZING
+
+if TYPE_CHECKING:  # commands that only read a status import this module
+    from execution.engine.leased_saga import LeasedSaga, WorkerContext
 
 IN_WINDOW: Final = "in_window"
 """The field that makes an authorization valid during a freeze window."""

@@ -71,7 +71,9 @@ def roots_by_id(conn: Connection, command_ids: Collection[str]) -> list[RootRow]
 
 def last_write_ms(conn: Connection, command_ids: Collection[str]) -> int | None:
     """Return when one of these commands last sent a write, or None if none did."""
-    return conn.scalar(select(func.max(_ATTEMPT.fenced_at_ms)).where(_ATTEMPT.root_id.in_(command_ids)))
+    newest = select(func.max(_ATTEMPT.fenced_at_ms)).where(_ATTEMPT.root_id.in_(command_ids))
+    at_ms: int | None = conn.scalar(newest)
+    return at_ms
 
 
 def add(conn: Connection, tenant: str, write: Write, names: Collection[str], document: str | None) -> None:

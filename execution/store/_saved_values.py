@@ -49,7 +49,8 @@ def saved_at_ms(conn: Connection, root_ids: Collection[str]) -> int | None:
         .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, attached.sha256 == stored.sha256)
         .where(attached.root_id.in_(root_ids), attached.kind == AttachmentKind.BEFORE.value)
     )
-    return conn.scalar(newest.where(stored.content.is_not(None)))
+    saved_ms: int | None = conn.scalar(newest.where(stored.content.is_not(None)))
+    return saved_ms
 
 
 def _position(conn: Connection, step_id: str) -> int:

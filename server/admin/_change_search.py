@@ -8,14 +8,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from sqlalchemy import select
-
 from execution.core._groups import link_of
 from execution.core._undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
 from execution.proposal import CommandView
-from execution.store import _name_index, registry, schema
+from execution.store import _name_index, authority, registry
 from execution.store._name_index import NEWEST, RootRow, Write
 from execution.store.connection import Connection
 from execution.views._change_lists import PAST, plural
@@ -216,7 +214,5 @@ async def _person_behind(at: Installation, root: Command) -> tuple[str, str]:
     for name, section in at.config.settings.operator.items():
         if agent in (alias.removeprefix("agent:").lower() for alias in section.aliases):
             return PERSON + name, "agent of"
-    decisions = schema.DECISIONS.c
-    opener = select(decisions.opened_by).where(decisions.decision_id == root.decision_id)
-    opened_by = await at.store.read(lambda conn: conn.scalar(opener))
-    return (opened_by, "access given by") if opened_by else ("", "")
+    decision = await at.store.read(partial(authority.find_decision, decision_id=root.decision_id))
+    return (decision.opened_by, "access given by") if decision and decision.opened_by else ("", "")

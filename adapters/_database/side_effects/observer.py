@@ -69,7 +69,7 @@ def _compared_with_listed(
     last: dict[RowId, Row | None] = {}
     renumbered: set[RowId] = set()
     for change in listed:
-        keys = {pick(row, table.key) for row in (change.before, change.after) if row}
+        keys: set[RowId] = {pick(row, table.key) for row in (change.before, change.after) if row}
         if len(keys) > 1 or not all(map(known, keys)):
             renumbered |= keys
             continue

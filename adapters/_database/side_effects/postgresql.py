@@ -61,7 +61,7 @@ class PostgresqlMonitor:
                 continue
             # A row that moves to another partition is counted as deleted and inserted.
             moved = max(min(expected[root, "update"] - updated, inserted, deleted), 0)
-            counts = Counter[Action](insert=inserted - moved, update=updated, delete=deleted - moved)
+            counts = Counter[Action]({"insert": inserted - moved, "update": updated, "delete": deleted - moved})
             table = await self.writer.table((schema, name))
             if more := excess(table, counts, expected):
                 effects[root] = TableEffect(table, more)
