@@ -193,7 +193,8 @@ class Connector:
         connect: Takes the settings and returns `call.client`, as for an `Intent`. All tools share that client.
         tools: Its reads and writes. A read and a write may have the same name.
         target: Takes the settings and names the system for approvers, such as `database shop on db.example.com`.
-        check: Takes the client, and raises `Rejected` or `Unavailable` if the system cannot be used.
+        check: Takes the client, and raises `Rejected` or `Unavailable` if the system cannot be used. It may return a
+            list of `Rejected` as warnings.
         diagnose: Takes the client, and returns a list with a `Rejected` for each problem that `remit doctor` should
             warn of. Unlike `check`, nothing else runs it, so it may take a minute.
         instructions: Advice for agents that applies to all of its tools.

@@ -25,7 +25,9 @@ from execution.core._check_fields import (
     APPROVED_FIELD,
     CHANGES_FIELD,
     FACTS_FIELD,
+    FORMER_STATE_FIELD,
     PARTS_FIELD,
+    STARTUP_FIELD,
     WARNING_FIELD,
 )
 from execution.core._read_back import NOT_STORED, STORED
@@ -52,6 +54,8 @@ LEFT_OUT: Final = "[left out: --with-content]"
 _CONTENT_FIELDS: Final = (
     ALL_CHANGES_FIELD,
     APPROVED_FIELD,
+    FORMER_STATE_FIELD,
+    STARTUP_FIELD,
     FACTS_FIELD,
     DIFF,
     TITLE_FIELD,
