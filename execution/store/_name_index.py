@@ -15,7 +15,7 @@ from sqlalchemy import Connection, func, or_, select
 
 from execution.store import _attachments, artifacts, schema
 from execution.store.registry import ROOTS, C, PageCursor
-from execution.store.statements import _dialect_insert
+from execution.store.statements import insert_missing
 
 LOCKS: Final = ("name index",)
 NEWEST: Final = "~"
@@ -83,7 +83,7 @@ def add(conn: Connection, tenant: str, write: Write, names: Collection[str], doc
     owner = _attachments.index_owner(document or write.command_id)
     shared = {"sha256": owner, "command_id": write.command_id, "kind": _KIND, "seq": write.at_ms}
     rows = [{"root_id": _prefix(tenant, name) + write.position, **shared} for name in names]
-    conn.execute(_dialect_insert(conn.dialect)(schema.ATTACHMENTS).on_conflict_do_nothing(), rows)
+    insert_missing(conn, schema.ATTACHMENTS, rows)
 
 
 def find(conn: Connection, tenant: str, name: str, before: str, limit: int) -> list[Write]:

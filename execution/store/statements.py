@@ -423,6 +423,11 @@ def insert_new(conn: Connection, table: Table, values: Mapping[str, Any]) -> boo
     return conn.execute(fresh, execution_options={"preserve_rowcount": True}).rowcount == 1
 
 
+def insert_missing(conn: Connection, table: Table, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Insert those of the rows whose identity is not there yet."""
+    conn.execute(_dialect_insert(conn.dialect)(table).on_conflict_do_nothing(), rows)
+
+
 def _dialect_insert(dialect: Dialect) -> Any:
     """Return the dialect's INSERT with ON CONFLICT support. Only that dialect is imported, to speed up startup."""
     return import_module(f"sqlalchemy.dialects.{dialect.name}").insert

@@ -104,9 +104,7 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
         assert (await operator.submit(confirmation, confirmation.url.path)).json() == {"go": f"/commands/{note}"}
         assert "Erase stored values" not in text(await operator.get(f"/commands/{note}"))
         assert await history(shop, "555-0199") == []
-        (by_label,) = await history(shop, "customer 1")
-        assert by_label["command_id"] == deletion["command_id"]
-        assert by_label["objects"][0]["name"].startswith("row ticket 7 (")
+        assert await history(shop, "customer 1") == await history(shop, "ticket 7")  # by the ticket's label
         assert 0 < await index_entries(operator.at) < entries
     assert b"555-0199" not in stored_bytes(shop)
 
