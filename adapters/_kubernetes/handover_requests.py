@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from dataclasses import replace
 from typing import Final
@@ -17,7 +18,8 @@ from adapters._kubernetes.handover import Handover
 from adapters._kubernetes.managed_fields import APPLY, Owner, Path, entries_of, manifest_of, owned_paths, value_at
 from execution.api.model import Unavailable
 
-TRIES_MAX: Final = 8
+TRIES_MAX: Final = 15
+_PAUSE_S: Final = 0.05
 
 
 async def as_single_request(api: Api, draft: Draft, handover: Handover) -> Request | None:
@@ -49,7 +51,7 @@ async def hand_over(api: Api, address: Address, handover: Handover, stored: Obje
     Raises Rejected if the cluster refuses that for good, and OutcomeUnknown if it is worth another attempt.
     """
     try:
-        for _ in range(TRIES_MAX):
+        for number in range(TRIES_MAX):
             if handover.is_complete(stored):
                 return stored
             request = Request(Verb.MERGE, {"metadata": {"managedFields": handover.entries_for(stored)}})
@@ -59,6 +61,7 @@ async def hand_over(api: Api, address: Address, handover: Handover, stored: Obje
                 return corrected
             if response.status not in (404, 409):
                 raise refusal(response, hide_values=address.kind.is_secret)
+            await asyncio.sleep(_PAUSE_S * number)  # controllers update the status in a burst after a write
             live = await api.read(address.path)
             if live is None or live["metadata"]["uid"] != stored["metadata"]["uid"]:
                 return stored

@@ -173,7 +173,8 @@ class CommandStatus(ResultWithMedia):
     proposed_by: str | None = None
     repeat_of: str | None = Field(default=None, description="the command that this one repeats")
     undone_by: str | None = None
-    readiness: str | None = Field(default=None, description="of a stored change: pending, ready, stuck or reverted")
+    # Only connectors' calls have it, so it stays out of the pinned schemas of the WordPress tools.
+    readiness: SkipJsonSchema[str | None] = None
     approval: Approval
     waiting_for: WaitingFor | None = None
     answers: Answers
