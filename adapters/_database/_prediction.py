@@ -17,7 +17,7 @@ from adapters._database._derivation import Derivation, SearchDerivation, Underiv
 from adapters._database._derivation_insert import derive
 from adapters._database._dialect import column_list
 from adapters._database._row_source import RowSource, TooManyRows
-from adapters._database._rows import Overlay, Row, RowChange, Unknown, pick, triggers_of
+from adapters._database._rows import Overlay, Row, RowChange, Unknown, by_table, pick, triggers_of
 from adapters._database._screening import Screened, writable_column
 from adapters._database._statement import Action
 from adapters._database.review.patterns import Patterns
@@ -105,6 +105,10 @@ class Effect:
             found |= dict.fromkeys(self.table.fired_by("update", self.updated), self.table)
         for link in (*self.links, *self.cascade.blind):
             found |= dict.fromkeys(link.child.fired_by(link.action, link.written), link.child)
+        # A foreign key can update a row just before the same statement deletes it.
+        for table in (each for each in by_table(self.changes) if self.cascade.repeats[each.root]):
+            cleared = [name for key in table.references if key.on_delete.startswith("set ") for name in key.cleared]
+            found |= dict.fromkeys(table.fired_by("update", cleared) if cleared else (), table)
         return found | triggers_of(self.changes)
 
     def bound_values(self, change: RowChange, stored: Row) -> Row:

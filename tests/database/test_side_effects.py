@@ -194,3 +194,16 @@ async def test_a_key_that_changes_only_its_case_is_restored(lite):
     writer = Writer(lite, "CREATE TABLE login (name text PRIMARY KEY COLLATE NOCASE); INSERT INTO login VALUES ('Bob')")
     await writer.round_trip("UPDATE login SET name = lower(name)")
     assert lite.sql("SELECT name FROM login") == [("Bob",)]
+
+
+async def test_an_update_trigger_that_fires_for_a_row_about_to_be_deleted_is_named_and_measured(db):
+    writer = Writer(
+        db,
+        f"""CREATE TABLE node (id integer PRIMARY KEY, parent integer REFERENCES node ON DELETE SET NULL);
+        CREATE TABLE log (node integer); INSERT INTO node VALUES (1, NULL), (2, 1);
+        {trigger(db, "logged", "AFTER UPDATE", "node", "INSERT INTO log VALUES (NEW.id)")}""",
+    )
+    deleted = await writer.run(("DELETE FROM node", 2))
+    assert "trigger logged on node" in deleted.preview.changes.notes[0]
+    reported = sum(each["inserted"] for each in deleted.result.output.get("by_triggers", ()))
+    assert db.sql("SELECT count(*) FROM log") == [(reported,)]
