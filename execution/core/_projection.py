@@ -81,11 +81,12 @@ _ACTIVE: Final = ContextVar[Projection | None]("projection", default=None)
 def projecting() -> Iterator[Projection]:
     """Make the checks that run inside it see the results of the earlier ones' writes."""
     projection = Projection()
-    token = _ACTIVE.set(projection)
+    previous = _ACTIVE.get()
+    _ACTIVE.set(projection)
     try:
         yield projection
     finally:
-        _ACTIVE.reset(token)
+        _ACTIVE.set(previous)  # a token would fail if another context closes the coroutine
 
 
 def active_projection() -> Projection | None:
