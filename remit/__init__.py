@@ -22,7 +22,7 @@ import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 
 if TYPE_CHECKING:
     from execution.api._compare import compare
-    from execution.api._connector import Call, Connector, Done, Preview, Read, Undo, Write
+    from execution.api._connector import Call, Connector, Done, Fact, Preview, Read, Undo, Write
     from execution.api.model import (
         Check,
         Compensation,
@@ -76,6 +76,7 @@ __all__ = [
     "DefinitionError",
     "Done",
     "Effect",
+    "Fact",
     "Failed",
     "FailureClass",
     "Foreign",

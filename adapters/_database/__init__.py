@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from adapters._database._write import SQL_WRITE
-from adapters._database.connection import Database
-from adapters._database.reads import SQL_READ
-from adapters._database.reads_schema import SCHEMA_READ
+from adapters._database.connection.client import Database
+from adapters._database.reads.query import SQL_READ
+from adapters._database.reads.schema import SCHEMA_READ
 from adapters._database.settings import Settings
-from adapters._database.setup_doctor import check
-from execution.api._connector import Connector
+from adapters._database.setup.doctor import check
+from adapters._database.write.tool import SQL_WRITE
+from remit import Connector
 
 connector = Connector(
     settings=Settings,

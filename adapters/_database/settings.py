@@ -10,7 +10,7 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from execution.api.model import Secret
+from remit import Secret
 
 SQLITE_SCHEMA: Final = "main"
 MARKER_TABLE: Final = "remit_writes"
@@ -66,6 +66,11 @@ class Settings(BaseModel):
         if {"password", "sslpassword"} & set(parameters):
             raise ValueError("url must not contain a password; use reader_password_file and writer_password_file")
         return self
+
+    @property
+    def kind(self) -> str:
+        """The name of the folder that holds this database's own code."""
+        return "sqlite" if self.path else "postgresql"
 
     @property
     def is_sqlite(self) -> bool:

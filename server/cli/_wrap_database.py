@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
-from adapters._database import setup, setup_sql
 from adapters._database.settings import Settings
-from adapters._database.setup_replication import how_to_confirm
-from adapters._database.setup_url import SetupError, parse_target
+from adapters._database.setup import preparation, scripts
+from adapters._database.setup.replication import how_to_confirm
+from adapters._database.setup.url import SetupError, parse_target
 from execution.api.model import Secret
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
@@ -71,7 +71,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
         raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
     try:
         target = parse_target(saved.path if saved and options.target is None else options.target or "")
-        request = setup.Request(
+        request = preparation.Request(
             saved=saved,
             marker_schema=_marker_schema(name, saved, options.subscribers_have),
             new_password=new_secret,
@@ -85,7 +85,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             policy_settings=options.policy_settings,
             are_subscribers_ready=options.subscribers_have is not None,
         )
-        with setup.planned(target, request) as first_plan:
+        with preparation.planned(target, request) as first_plan:
             plan, request = _with_subscribers_ready(first_plan, request, may_ask=not (yes or options.print_sql))
             if options.print_sql:
                 _print_sql(name, plan, saved, home, output)
@@ -102,7 +102,7 @@ def removal_sql(config: Config, name: str) -> list[str]:
     with suppress(ConfigError):  # broken settings must not keep the operator from unwrapping
         for place in validated_places(config, name, Settings).values():
             lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
-            lines += [f"  {statement};" for statement in setup_sql.removal_statements(place.settings)]
+            lines += [f"  {statement};" for statement in scripts.removal_statements(place.settings)]
     return lines
 
 
@@ -118,8 +118,8 @@ def _marker_schema(name: str, saved: Settings | None, on_subscribers: str | None
 
 
 def _with_subscribers_ready(
-    plan: setup.Plan, request: setup.Request, *, may_ask: bool
-) -> tuple[setup.Plan, setup.Request]:
+    plan: preparation.Plan, request: preparation.Request, *, may_ask: bool
+) -> tuple[preparation.Plan, preparation.Request]:
     """Create no marker table that would stop logical replication. --yes cannot know that subscribers are ready."""
     warning = plan.replication_warning
     if not warning:
@@ -134,7 +134,7 @@ def _with_subscribers_ready(
     return replace(plan, notes=[*plan.notes, f"{warning} {how_to_confirm(plan.settings)}"]), request
 
 
-def _confirmed(plan: setup.Plan, request: setup.Request, *, yes: bool) -> setup.Plan:
+def _confirmed(plan: preparation.Plan, request: preparation.Request, *, yes: bool) -> preparation.Plan:
     """Show the plan, ask the one question, and return the plan that the operator chose."""
     shown = _without_passwords(plan.statements)
     heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
@@ -168,7 +168,9 @@ def _without_passwords(statements: Sequence[str]) -> list[str]:
     return [re.sub(r"PASSWORD '.*'$", "PASSWORD '<generated>'", statement) for statement in statements]
 
 
-def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
+def _run(
+    name: str, plan: preparation.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool
+) -> None:
     try:
         plan.run()
         _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
@@ -178,7 +180,7 @@ def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None,
         raise
 
 
-def _print_sql(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
+def _print_sql(name: str, plan: preparation.Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
     """The settings are saved now, because a later run would generate other passwords."""
     advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
     with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
@@ -189,7 +191,7 @@ def _print_sql(name: str, plan: setup.Plan, saved: Settings | None, home: Path |
 
 def _save(
     name: str,
-    plan: setup.Plan,
+    plan: preparation.Plan,
     saved: Settings | None,
     home: Path | None,
     output: Output,

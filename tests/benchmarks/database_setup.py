@@ -10,11 +10,11 @@ import uuid
 from collections import defaultdict
 from types import SimpleNamespace
 
-from adapters._database import setup
-from adapters._database.connection import Database
-from adapters._database.reads_schema import SchemaQuery, read_schema
-from adapters._database.setup_doctor import check
-from adapters._database.setup_url import parse_target
+from adapters._database.connection.client import Database
+from adapters._database.reads.schema import SchemaQuery, read_schema
+from adapters._database.setup import preparation
+from adapters._database.setup.doctor import check
+from adapters._database.setup.url import parse_target
 from server.machine import new_secret
 from tests.benchmarks.baselines import Unavailable, print_ratio
 from tests.testbeds.postgres_cluster import private_postgres, program
@@ -67,11 +67,11 @@ def create_tables(server, count):
 def measure(url, count):
     """Set the database up, read from it, and remove Remit again. Return the seconds of each job."""
     schema = f"remit_{uuid.uuid4().hex[:8]}"
-    request = setup.Request(
+    request = preparation.Request(
         saved=None, marker_schema=schema, new_password=new_secret, ask_password=lambda _: None, all_rows=True
     )
     began = time.perf_counter()
-    with setup.planned(parse_target(url), request) as plan:
+    with preparation.planned(parse_target(url), request) as plan:
         plan.run()
         seconds = {"setup": time.perf_counter() - began}
         assert len(plan.settings.leave_out) == count

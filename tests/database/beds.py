@@ -12,12 +12,12 @@ from pathlib import Path
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from adapters._database import setup_sql
-from adapters._database.connection import Database
+from adapters._database.connection.client import Database
 from adapters._database.settings import Settings
-from adapters._database.setup_dependencies import DEPENDENCIES, Dependencies
-from adapters._database.setup_needs import Needs
-from adapters._database.setup_survey import postgresql_relations
+from adapters._database.setup import scripts
+from adapters._database.setup.dependencies import DEPENDENCIES, Dependencies
+from adapters._database.setup.needs import Needs
+from adapters._database.setup.survey import postgresql_relations
 from execution.api.model import Secret
 from tests.testbeds import pgbouncer
 from tests.testbeds.postgres_cluster import OWNER
@@ -100,7 +100,7 @@ class PostgresqlBed(Bed):
             self._kept.close()
 
     def settings(self, **options):
-        reader, writer = setup_sql.own_logins(f"remit_{self.name}")
+        reader, writer = scripts.own_logins(f"remit_{self.name}")
         defaults = {
             "url": self.url,
             "marker_schema": f"remit_{self.name}",
@@ -112,10 +112,10 @@ class PostgresqlBed(Bed):
         settings = Settings(**defaults | options)
         with psycopg.connect(self.owner_url) as connection:
             logins = [] if self._has_logins else [reader, writer]
-            statements = [setup_sql.login_statement(login, verifier(PASSWORD)) for login in logins]
-            statements += setup_sql.marker_statements(settings)
+            statements = [scripts.login_statement(login, verifier(PASSWORD)) for login in logins]
+            statements += scripts.marker_statements(settings)
             relations = postgresql_relations(connection)
-            statements += setup_sql.grant_statements(settings, relations)
+            statements += scripts.grant_statements(settings, relations)
             usable = {(each.schema, each.name) for each in relations if each.is_offered and each.is_grantable}
             tables = {name for name in usable if not settings.hides(*name)}
             found = Dependencies(psycopg.RawCursor(connection).execute(DEPENDENCIES, [reader, writer]).fetchone()[0])
@@ -174,5 +174,5 @@ class SqliteBed(Bed):
 
     def settings(self, **options):
         settings = Settings(path=str(self.path), **options)
-        self.sql("; ".join(setup_sql.marker_statements(settings)))
+        self.sql("; ".join(scripts.marker_statements(settings)))
         return settings

@@ -6,8 +6,8 @@ import sys
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from adapters._database._marker_store import Marker
-from adapters._database.connection_session import Session
+from adapters._database.connection.session import Session
+from adapters._database.markers import Marker
 from server.cli.main import run
 
 BEFORE_COMMIT = "before"

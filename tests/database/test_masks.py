@@ -4,8 +4,8 @@ import hashlib
 
 import pytest
 
-from adapters._database.connection import Database
-from adapters._database.masks import PSEUDONYM
+from adapters._database.connection.client import Database
+from adapters._database.privacy.masks import PSEUDONYM
 from adapters._database.settings import Settings
 from server.configuration.loader import load_config
 from server.intents.places import validated_places

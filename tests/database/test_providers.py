@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import pytest
 
-from adapters._database.setup_url import SetupError, parse_target, stored_url
+from adapters._database.setup.url import SetupError, parse_target, stored_url
 from execution.api.model import Rejected, Unavailable
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, PostgresqlBed, verifier
@@ -66,7 +66,9 @@ async def test_supabases_pooler_gets_the_project_after_each_login(server, manage
 
 async def test_cleanup_names_the_owner_because_current_user_crashes_older_supabase(server, managed, desk, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("adapters._database.setup_sql.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}")
+        patch.setattr(
+            "adapters._database.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
+        )
         assert (await wrap(desk, managed)).document["error"]["code"] == "login_refused"
     await wrapped(desk, managed)
     await unwrap(desk, managed)

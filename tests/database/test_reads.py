@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters._database.reads import RESULT_BYTES_MAX, Query, run_query
-from adapters._database.reads_schema import SchemaQuery, read_schema
+from adapters._database.reads.query import RESULT_BYTES_MAX, Query, run_query
+from adapters._database.reads.schema import SchemaQuery, read_schema
 from execution.api.model import Rejected
 
 USERS = """

@@ -7,8 +7,8 @@ import json
 
 import pytest
 
-from adapters._database.geometry import as_coordinates
 from adapters._database.review.differences import json_difference
+from adapters._database.rows.geometry import as_coordinates
 from tests.connectors import call, connected
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import Writer, arguments, hiding, numbers
@@ -75,7 +75,7 @@ async def test_many_rows_are_summed_up_with_the_exceptions_first(db):
 
 
 async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db, monkeypatch):
-    monkeypatch.setattr("adapters._database._rows.Budget.__init__.__defaults__", (100, 10**6))
+    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(db, STORE)
     counted = (await writer.propose(RISE)).preview.changes
     assert counted.summary[0].startswith("price becomes 0.01 in 3 rows of product: product 7")

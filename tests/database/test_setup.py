@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 
-from adapters._database.setup_leave_out import looks_secret
-from adapters._database.setup_url import SetupError, parse_target, stored_url
+from adapters._database.setup.leave_out import looks_secret
+from adapters._database.setup.url import SetupError, parse_target, stored_url
 from server._isolated import checks
 from server.configuration.loader import ConfigError, load_config
 from tests.connectors import connected, connector_home
@@ -254,7 +254,9 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
 
 async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatch):
     pg.sql(SHOP)
-    monkeypatch.setattr("adapters._database.setup_sql.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}")
+    monkeypatch.setattr(
+        "adapters._database.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
+    )
     assert (await wrap(desk, pg)).document["error"]["code"] == "login_refused"
     assert traces(pg) == []
     assert section(desk) is None

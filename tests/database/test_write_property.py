@@ -15,8 +15,8 @@ import psycopg
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from adapters._database import _marker_store
-from adapters._database._write import SQL_WRITE
+from adapters._database import markers
+from adapters._database.write.tool import SQL_WRITE
 from execution.api.model import Rejected
 from tests.database.test_write_statements import trigger
 from tests.database.writing import Writer
@@ -133,7 +133,7 @@ async def propose_with_right_counts(writer, texts):
 
 async def attempt(db, proposed, other):
     """Apply it with another's statement after the last preview. Return the tables then, and whether it committed."""
-    claimed = _marker_store.claimed
+    claimed = markers.claimed
     states = []
 
     def interfering(call):
@@ -142,7 +142,10 @@ async def attempt(db, proposed, other):
         states.extend([read(db), side_counts(db)])
         return claimed(call)
 
-    with patch.object(_marker_store, "claimed", interfering), patch("adapters._database._undo.claimed", interfering):
+    with (
+        patch.object(markers, "claimed", interfering),
+        patch("adapters._database.undo.transaction.claimed", interfering),
+    ):
         try:
             await proposed.apply()
         except Rejected as error:

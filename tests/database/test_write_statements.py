@@ -399,7 +399,7 @@ async def test_cascades_into_left_out_data_are_announced_or_restored(db):
 
 
 async def test_a_large_change_is_counted_sampled_and_bound_to_its_rows(db, monkeypatch):
-    monkeypatch.setattr("adapters._database._rows.Budget.__init__.__defaults__", (100, 10**6))
+    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(
         db,
         f"""CREATE TABLE item (id integer PRIMARY KEY, price real);

@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from adapters._database._write import SQL_WRITE, SqlWrite
 from adapters._database.settings import quoted
+from adapters._database.write.tool import SQL_WRITE, SqlWrite
 from execution.api._connector import Call, Done, Preview
 from execution.api.model import Rejected
 

@@ -9,7 +9,8 @@ from typing import Any, Final
 
 import pytest
 
-from adapters._database import _marker_store, repeats
+from adapters._database import markers
+from adapters._database.write import repeats
 from execution.admin import operations
 from execution.admission import _insertion, intake
 from execution.core import apply as core_apply
@@ -685,7 +686,7 @@ def gives_up_after_a_few_tries(patch: Patch) -> None:
 
 def trusts_any_marker(patch: Patch) -> None:
     """The marker of a command that a restore has lost counts as the new command's success."""
-    patch.setattr(_marker_store.Record, "belongs_to", lambda record, call: True)
+    patch.setattr(markers.Record, "belongs_to", lambda record, call: True)
 
 
 def leaves_the_marker_of_an_undone_write(patch: Patch) -> None:
@@ -694,7 +695,7 @@ def leaves_the_marker_of_an_undone_write(patch: Patch) -> None:
     async def unmarked(marker: object, record: object) -> None:
         return None
 
-    patch.setattr(_marker_store.Marker, "mark_undone", unmarked)
+    patch.setattr(markers.Marker, "mark_undone", unmarked)
 
 
 def repeats_an_update_on_other_rows(patch: Patch) -> None:

@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, Final
 
-from adapters._database._catalog import Column, Table
-from adapters._database._page import ACTIONS, joined, row_name, shortened, shown
-from adapters._database._rows import LEFT_OUT, Row, RowChange
 from adapters._database.review.differences import Difference, as_json, json_difference, text_difference
 from adapters._database.review.labels import Labels, label_columns
-from execution.core._changes import Change
+from adapters._database.rows.catalog import Column, Table
+from adapters._database.rows.changes import LEFT_OUT, Row, RowChange
+from adapters._database.rows.display import ACTIONS, joined, row_name, shortened, shown
+from remit import Change
 
 NEW_VALUE_CHARS_MAX: Final = 10_000
 _OLD_VALUE_CHARS_MAX: Final = 1_000

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
-from adapters._database._catalog import Catalog, ForeignKey, Table
-from adapters._database._dialect import Dialect
-from adapters._database._page import row_name, shown
-from adapters._database._row_source import RowSource
-from adapters._database._rows import Overlay, Row, RowChange, by_table, known
-from adapters._database.connection import Database
-from execution.api.model import Rejected
+from adapters._database.connection.client import Database
+from adapters._database.rows.catalog import Catalog, ForeignKey, Table
+from adapters._database.rows.changes import Overlay, Row, RowChange, by_table, known
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.display import row_name, shown
+from adapters._database.rows.source import RowSource
+from remit import Rejected
 
 _CHARS_MAX: Final = 60
 _LEVELS: Final = 2

@@ -7,15 +7,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from adapters._database._catalog import Table
-from adapters._database._page import ACTIONS
-from adapters._database._rows import RowChange, pick
-from adapters._database._statement import Action
 from adapters._database.review import summary
 from adapters._database.review.entry import Entries
 from adapters._database.review.labels import Labels
 from adapters._database.review.patterns import Patterns
-from execution.core._changes import Change, ChangeList
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import RowChange, pick
+from adapters._database.rows.display import ACTIONS
+from adapters._database.statement.clauses import Action
+from remit import Change, ChangeList
 
 ENTRIES_MAX: Final = 50
 _SENTENCES_MAX: Final = 8

@@ -8,10 +8,10 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from adapters._database._dialect import Dialect
-from adapters._database._page import shown
-from adapters._database._rows import RowChange
 from adapters._database.review.rules import Rule, candidates
+from adapters._database.rows.changes import RowChange
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.display import shown
 
 EXAMPLES_MAX: Final = 5
 _PENDING_MAX: Final = 1_000

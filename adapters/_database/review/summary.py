@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from adapters._database._catalog import Table
-from adapters._database._page import joined, shown
-from adapters._database._rows import Row, RowChange
-from adapters._database._statement import Action
 from adapters._database.review.labels import Labels
 from adapters._database.review.patterns import Group, Patterns
 from adapters._database.review.rules import Rule, quoted_value
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange
+from adapters._database.rows.display import joined, shown
+from adapters._database.statement.clauses import Action
 
 SUMMED_ROWS_MIN: Final = 4
 _NAMED_MAX: Final = 3

@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from adapters._database._marker_store import Marker
-from adapters._database._rows import Row, RowChange, Value
+from adapters._database.markers import Marker
+from adapters._database.rows.changes import Row, RowChange, Value
 
 Step = tuple[str, str]
 """The digests of a column's value after and before a trigger changed it."""

@@ -7,11 +7,11 @@ import json
 from dataclasses import replace
 from typing import Final
 
-from adapters._database._marker_store import Marker
-from adapters._database._preview import Forecast
-from adapters._database._rows import by_table
-from adapters._database.connection import Database
-from adapters._database.connection_session import Session
+from adapters._database.connection.client import Database
+from adapters._database.connection.session import Session
+from adapters._database.markers import Marker
+from adapters._database.preview.forecast import Forecast
+from adapters._database.rows.changes import by_table
 
 _PREFIX: Final = "learned:"
 

@@ -9,17 +9,16 @@ from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
-from adapters._database._catalog import Table
-from adapters._database._dialect import Dialect
-from adapters._database._page import joined
-from adapters._database._prediction import counted
-from adapters._database._row_source import RowSource
-from adapters._database._rows import Row, RowChange, Value, by_table, pick
+from adapters._database.preview.prediction import counted
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, Value, by_table, pick
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.display import joined
+from adapters._database.rows.source import RowSource
 from adapters._database.side_effects.attribution import Attribution
 from adapters._database.side_effects.model import TableEffect, content_columns
 from adapters._database.side_effects.report import columns_of
-from execution.api.model import Rejected
-from execution.core._undo import CHANGED_SINCE
+from remit import Rejected
 
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d")
 

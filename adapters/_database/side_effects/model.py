@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
-from adapters._database._catalog import Table
-from adapters._database._row_source import RowSource
-from adapters._database._rows import RowChange, pick
-from adapters._database._statement import Action
-from execution.api.model import Rejected
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import RowChange, pick
+from adapters._database.rows.source import RowSource
+from adapters._database.statement.clauses import Action
+from remit import Rejected
 
 ROWS_MAX: Final = 1_000
 """If triggers change more rows of one table, Remit keeps only their counts."""

@@ -6,14 +6,14 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from adapters._database._catalog import Table
-from adapters._database._counters import RowCounter
-from adapters._database._row_source import RowSource
-from adapters._database._rows import Row, RowChange, RowId, Unknown, by_table, known, pick
-from adapters._database.connection import Database
+from adapters._database.connection.client import Database
+from adapters._database.postgresql.side_effects import PostgresqlMonitor
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange, RowId, Unknown, by_table, known, pick
+from adapters._database.rows.source import RowSource
+from adapters._database.side_effects.counters import RowCounter
 from adapters._database.side_effects.model import Counts, Monitor, TableEffect
-from adapters._database.side_effects.postgresql import PostgresqlMonitor
-from adapters._database.side_effects.sqlite import SqliteMonitor
+from adapters._database.sqlite.side_effects import SqliteMonitor
 
 
 @dataclass(frozen=True)

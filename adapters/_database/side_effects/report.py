@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from adapters._database._dialect import Dialect
-from adapters._database._page import PARTS_MAX, joined, row_name, shown
-from adapters._database._prediction import counted
-from adapters._database._rows import RowChange
+from adapters._database.preview.prediction import counted
+from adapters._database.rows.changes import RowChange
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.display import PARTS_MAX, joined, row_name, shown
 from adapters._database.side_effects.model import TableEffect
 
 _ROWS_MAX: Final = 5

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from adapters._database.connection_session import Session
-from execution.api.model import Rejected
+from adapters._database.connection.session import Session
+from remit import Rejected
 
 
 @asynccontextmanager

@@ -10,7 +10,7 @@ from functools import partial
 from random import Random
 from typing import Any, ClassVar, Final, cast
 
-from adapters._database.simulated import SETTINGS
+from adapters._database.sqlite.simulated import SETTINGS
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission._reads import ReadQuotas

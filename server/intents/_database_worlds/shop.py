@@ -9,7 +9,7 @@ from random import Random
 from typing import Any, Final
 
 from adapters._database import connector
-from adapters._database.simulated import MemoryFile, SimulatedDatabase
+from adapters._database.sqlite.simulated import MemoryFile, SimulatedDatabase
 from execution.api._connector import Call, Connector
 
 Cell = tuple[str, int]

@@ -1,0 +1,1 @@
+"""Opens bounded transactions as the reader and as the writer."""

@@ -1,0 +1,83 @@
+"""The connector's client: bounded transactions as the reader and as the writer.
+
+A transaction leaves nothing in the server's session, so PgBouncer's transaction mode works.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+
+from adapters._database.connection.errors import DRIVER_ERRORS, translate
+from adapters._database.connection.session import Session
+from adapters._database.postgresql.session import PostgresqlSession
+from adapters._database.settings import Settings
+from adapters._database.sqlite.session import SqliteSession
+from remit import Rejected, Unavailable
+
+
+class Database:
+    """One database. Connections are opened on first use."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.settings = settings
+        self._session_type = SqliteSession if settings.is_sqlite else PostgresqlSession
+        self._reader = self._session_type.engine(settings, is_writer=False)
+        self._writer = self._session_type.engine(settings, is_writer=True)
+
+    def reading(self, timeout_s: float | None = None) -> AbstractAsyncContextManager[Session]:
+        """Open a read-only transaction on one snapshot, as the reader. Raises Rejected or Unavailable."""
+        return self._transaction(timeout_s or self.settings.read_timeout_s, is_writer=False)
+
+    def writing(self, timeout_s: float | None = None) -> AbstractAsyncContextManager[Session]:
+        """Open a transaction as the writer. It rolls back unless the block calls `commit`.
+
+        Raises Rejected or Unavailable only if nothing was committed.
+        """
+        return self._transaction(timeout_s or self.settings.write_timeout_s, is_writer=True)
+
+    @asynccontextmanager
+    async def reading_markers(self) -> AsyncIterator[Session]:
+        """Open a transaction that can read the marker table. On SQLite it does not take the write lock."""
+        async with (self.reading if self.settings.is_sqlite else self.writing)() as session:
+            session.reads_markers = True
+            yield session
+
+    async def aclose(self) -> None:
+        """Close the idle connections."""
+        await self._reader.dispose()
+        await self._writer.dispose()
+
+    @asynccontextmanager
+    async def _transaction(self, timeout_s: float, *, is_writer: bool) -> AsyncIterator[Session]:
+        try:
+            connection = await (self._writer if is_writer else self._reader).connect()
+        except DRIVER_ERRORS as error:
+            raise Unavailable(message=translate(error, self.settings).message) from None
+        session: Session | None = None
+        try:
+            driver = (await connection.get_raw_connection()).driver_connection
+            session = self._session_type(self.settings, connection, driver)
+            # A query can lift the server's timeout with set_config. Cancelling the task cancels it on the server.
+            async with asyncio.timeout(timeout_s):
+                await session.begin(timeout_s, is_writer=is_writer)
+                yield session
+        except TimeoutError:
+            if session is not None and session.is_commit_sent:
+                raise
+            raise Rejected(
+                "timeout", f"The database did not finish within {timeout_s:g} s, so it was stopped."
+            ) from None
+        except DRIVER_ERRORS as error:
+            if session is not None and session.is_commit_sent:
+                raise
+            raise translate(error, self.settings) from None
+        finally:
+            is_reusable = False
+            try:
+                is_reusable = session is not None and await session.end()
+            finally:
+                if not is_reusable:
+                    await connection.invalidate()
+                await connection.close()

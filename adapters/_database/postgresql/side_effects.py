@@ -1,0 +1,149 @@
+"""Reads a PostgreSQL transaction's changes from its statistics and its row versions.
+
+The writer's changes are not committed and their rows are locked, so the reader still sees the earlier versions.
+"""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from adapters._database.connection.client import Database
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange, by_table, known, pick
+from adapters._database.rows.dialect import column_list
+from adapters._database.rows.source import RowSource
+from adapters._database.side_effects.counters import RowCounter
+from adapters._database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
+from adapters._database.side_effects.savepoint import rolled_back
+from adapters._database.statement.clauses import Action
+from remit import Rejected
+
+SCANNED_BYTES_MAX: Final = 16 * 2**20
+"""A larger table is searched only for the listed rows and the rows that they refer to."""
+_PARENT_LEVELS: Final = 2
+_SIZE: Final = """
+WITH RECURSIVE below(oid) AS (
+  SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND relname = $2
+  UNION SELECT inhrelid FROM pg_inherits JOIN below ON inhparent = below.oid
+) SELECT coalesce(sum(pg_relation_size(oid)), 0) FROM below
+"""
+_TRUNCATED: Final = """
+SELECT nspname, relname FROM pg_locks JOIN pg_class c ON c.oid = relation JOIN pg_namespace n ON n.oid = relnamespace
+WHERE pid = pg_backend_pid() AND mode = 'AccessExclusiveLock' AND relkind = 'r' AND relpersistence <> 't'
+  AND age(c.xmin) <= 0
+"""
+# A visible row whose transaction is in progress is our own. This also finds the rows of exception blocks.
+_IS_OWN_VERSION: Final = (
+    "CASE WHEN age(xmin) <= 0 THEN txid_status(txid_current() - age(xmin)) = 'in progress' ELSE false END"
+)
+
+
+@dataclass(frozen=True)
+class PostgresqlMonitor:
+    """Compares the writer's view with the reader's."""
+
+    writer: RowSource
+    database: Database
+    counter: RowCounter
+
+    async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
+        """Return the tables with more changes than expected."""
+        effects = {}
+        for root, (inserted, updated, deleted) in (await self.counter.changed(by_table(listed))).items():
+            schema, name = (part.replace('""', '"') for part in re.findall(r'"((?:[^"]|"")+)"', root))
+            if schema.startswith("pg_temp_"):
+                continue
+            # A row that moves to another partition is counted as deleted and inserted.
+            moved = max(min(expected[root, "update"] - updated, inserted, deleted), 0)
+            counts = Counter[Action]({"insert": inserted - moved, "update": updated, "delete": deleted - moved})
+            table = await self.writer.table((schema, name))
+            if more := excess(table, counts, expected):
+                effects[root] = TableEffect(table, more)
+        for schema, name in (await self.writer.session.run(_TRUNCATED)).rows:
+            table = await self.writer.table((schema, name))
+            effects[table.root] = TableEffect(table, Counter(), is_truncated=True)
+        return [await self._with_rows(each, listed, expected) for each in effects.values()]
+
+    async def _with_rows(self, effect: TableEffect, listed: Sequence[RowChange], expected: Counts) -> TableEffect:
+        """Add the rows where both logins can read them. A failed query must not abort the write."""
+        table = effect.table
+        if not (listed and table.visible_key and "select" in table.rights) or effect.is_truncated:
+            return effect
+        try:
+            async with rolled_back(self.writer.session), self.database.reading() as session:
+                return await self._compare(RowSource(session, self.writer.catalog), effect, listed, expected)
+        except Rejected:
+            return effect
+
+    async def _compare(
+        self, reader: RowSource, effect: TableEffect, listed: Sequence[RowChange], expected: Counts
+    ) -> TableEffect:
+        table = effect.table
+        own = [row for each in listed if each.table.root == table.root for row in (each.before, each.after) if row]
+        limit = len(own) + ROWS_MAX
+        size = int((await self.writer.session.run(_SIZE, [table.schema, table.name])).rows[0][0])
+        is_scanned = size <= SCANNED_BYTES_MAX
+        if is_scanned:
+            keys = await _keys(self.writer, table, _IS_OWN_VERSION, limit + 1)
+        else:
+            keys = await self._changed_parents(table, listed, limit + 1)
+        if is_scanned and effect.counts["delete"] and not table.hidden:  # xmax needs the right to read all columns
+            keys += await self._deleted(reader, table, limit + 1)
+        if len(keys) > limit:
+            return effect
+        before = await reader.by_key(table, [*keys, *own])
+        after = await self.writer.by_key(table, [*keys, *own])
+        rows = [RowChange(table, key, before.get(key), after.get(key)) for key in dict.fromkeys([*before, *after])]
+        # Row security can hide rows from either login, so the rows must add up to the database's counts.
+        growth = effect.counts["insert"] - effect.counts["delete"]
+        growth += expected[table.root, "insert"] - expected[table.root, "delete"]
+        adds_up = len(after) - len(before) == growth
+        is_deletion_unseen = bool(effect.counts["delete"] and table.hidden)
+        return replace(effect, rows=rows, is_complete=is_scanned and adds_up and not is_deletion_unseen)
+
+    async def _deleted(self, reader: RowSource, table: Table, limit: int) -> list[Row]:
+        """Return the keys that the writer has deleted. `xmax` is also set by updates, locks and other transactions."""
+        marked = await _keys(reader, table, "CAST(xmax AS text) <> '0'", None)
+        present = await self.writer.by_key(table, marked)
+        return [key for key in marked if pick(key, table.key) not in present][:limit]
+
+    async def _changed_parents(self, table: Table, listed: Sequence[RowChange], limit: int) -> list[Row]:
+        """Return the keys of changed rows that the listed rows refer to. Triggers usually keep totals in those."""
+        level = {
+            child: [row for each in changes for row in (each.before, each.after) if row]
+            for child, changes in by_table(listed).items()
+        }
+        found: list[Row] = []
+        for _ in range(_PARENT_LEVELS):
+            level = await self._parents(level)
+            found += [row for parent, rows in level.items() if parent.root == table.root for row in rows]
+        wanted = [values for row in found if (values := known(pick(row, table.key)))]
+        if not wanted:
+            return []
+        keys = self.writer.dialect.values([table.columns[name] for name in table.key], wanted)
+        return await _keys(self.writer, table, f"({column_list(table.key)}) IN ({keys}) AND {_IS_OWN_VERSION}", limit)
+
+    async def _parents(self, children: dict[Table, list[Row]]) -> dict[Table, list[Row]]:
+        parents: dict[Table, list[Row]] = {}
+        unlocked = replace(self.writer, locks=False)
+        for child, rows in children.items():
+            for key in child.references:
+                parent = await self.writer.table(key.parent)
+                if "select" not in parent.rights or not parent.visible:
+                    continue
+                searched = [values for row in rows if (values := known(map(row.get, key.columns)))]
+                matches = await unlocked.matching(parent, key.parent_columns, searched, limit=ROWS_MAX)
+                parents.setdefault(parent, []).extend(match.row for match in matches)
+        return parents
+
+
+async def _keys(source: RowSource, table: Table, condition: str, limit: int | None) -> list[Row]:
+    columns = ", ".join(source.select_list(table.key))
+    query = f"SELECT {columns} FROM {table.sql} WHERE {condition} LIMIT {limit or 'ALL'}"
+    return [source.decode(table.key, row) for row in (await source.session.run(query)).rows]

@@ -1,0 +1,1 @@
+"""Predicts what a call will change. A preview only reads."""

@@ -1,0 +1,122 @@
+"""Finds before the approval the constraint violations that are certain. The database finds the rest at the write."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from adapters._database.preview.expression_constraints import failed_check, require_unique_expressions
+from adapters._database.preview.trigger_adjustments import settable_columns
+from adapters._database.rows.cascades import Cascade
+from adapters._database.rows.catalog import Column, Table
+from adapters._database.rows.changes import RowChange, by_table, known, pick
+from adapters._database.rows.display import row_name, shown_values
+from adapters._database.rows.source import RowSource
+from remit import Rejected
+
+
+def _violation(message: str) -> Rejected:
+    return Rejected("constraint_violated", message)
+
+
+def require_no_blockers(source: RowSource, cascade: Cascade) -> None:
+    """Raises Rejected if a row still refers to one that goes away. The overlay must have the statement's changes."""
+    for link, parent in cascade.blockers:
+        if not (link.key.is_deferred and link.rule == "no action") and not source.overlay.is_disturbed(link.child):
+            raise _violation(
+                f"Rows of {link.child.label} refer to {row_name(source.dialect, parent.table, parent.before or {})} "
+                f"through ({', '.join(link.key.columns)}). Delete or change them in an earlier statement."
+            )
+
+
+async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) -> None:
+    """Raises Rejected for a null, a failed CHECK, a duplicate or a missing parent. The overlay has these changes."""
+    for table, group in by_table(change for change in changes if change.after is not None).items():
+        if table.root in source.overlay.opaque:
+            continue
+        triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
+        certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
+        stored = _stored_as_predicted(source, table, group)
+        if found := await failed_check(source, table, group, stored):
+            raise _violation(f"{found}.")
+        for name, column in table.columns.items():
+            if column.is_required and (name in stored or not triggers) and any(_nulls(each, column) for each in group):
+                hint = " It is left out, but a statement can set it to a constant." if column.is_hidden else ""
+                raise _violation(f"{table.label}.{name} must not be null.{hint}")
+        if not source.overlay.is_disturbed(table):
+            for columns in table.uniques.values():
+                if set(columns) <= certain:
+                    await _require_unique(source, table, columns, _new_values(group, columns))
+            await require_unique_expressions(source, table, group, stored & set(table.visible))
+        for key in table.references:
+            if set(key.columns) <= certain and not key.is_deferred and (values := _new_values(group, key.columns)):
+                await _require_parents(
+                    source, table, await source.table(key.parent), key.columns, key.parent_columns, values
+                )
+
+
+async def doubtful_checks(source: RowSource, changes: Sequence[RowChange]) -> list[str]:
+    """Return a note for each table whose new rows fail a CHECK constraint, unless a trigger corrects them."""
+    notes = []
+    for table, group in by_table(change for change in changes if change.after is not None).items():
+        given = {name for name, column in table.columns.items() if not column.is_generated}
+        is_adjustable = given != _stored_as_predicted(source, table, group)
+        if is_adjustable and (found := await failed_check(source, table, group, given)):
+            notes.append(f"Unless a trigger corrects it, {found}. The call would then be rolled back.")
+    return notes
+
+
+def _stored_as_predicted(source: RowSource, table: Table, changes: Sequence[RowChange]) -> set[str]:
+    """Return the columns that nothing sets before the database tests a row's constraints."""
+    names = {name for name, column in table.columns.items() if not column.is_generated}
+    for action, written in {(change.action, change.written) for change in changes}:
+        for trigger in table.fired_by(action, written):
+            if trigger.is_instead:
+                return set()
+            if trigger.is_before_row:
+                names -= settable_columns(source.dialect, table, trigger, action)
+                names -= {name for name in names if trigger.mentions(name)}
+    return names
+
+
+def _nulls(change: RowChange, column: Column) -> bool:
+    """Whether a change makes a column null. A preview's rows lack the left-out columns that are not assigned."""
+    if column.name in change.row:
+        return change.row[column.name] is None and change.alters([column.name])
+    return change.before is None and not (column.default or column.is_serial or column.is_generated)
+
+
+def _new_values(changes: Iterable[RowChange], columns: Sequence[str]) -> list[tuple[str, ...]]:
+    found = (known(pick(change.row, columns)) for change in changes if change.alters(columns))
+    return [values for values in found if values]
+
+
+async def _require_unique(
+    source: RowSource, table: Table, columns: Sequence[str], values: list[tuple[str, ...]]
+) -> None:
+    counts = Counter(match.values for match in await source.matching(table, columns, values, is_only=True))
+    for each, count in counts.items():
+        if count > 1:
+            raise _violation(
+                f"Two rows of {table.label} would have {shown_values(source.dialect, table, columns, each)}."
+            )
+
+
+async def _require_parents(
+    source: RowSource,
+    table: Table,
+    parent: Table,
+    columns: Sequence[str],
+    parent_columns: Sequence[str],
+    values: list[tuple[str, ...]],
+) -> None:
+    overlay = source.overlay
+    is_unsure = overlay.rows[parent.root] or overlay.is_disturbed(parent) or parent.has_row_security
+    if is_unsure or not set(parent_columns) <= set(parent.visible):
+        return
+    types = [table.columns[name] for name in columns]
+    found = {match.values for match in await source.matching(parent, parent_columns, values, types=types)}
+    for each in values:
+        if each not in found:
+            shown = shown_values(source.dialect, table, columns, each)
+            raise _violation(f"A row of {table.label} would have {shown}, which does not exist in {parent.label}.")

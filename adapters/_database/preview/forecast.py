@@ -1,0 +1,194 @@
+"""Previews a call as the reader: its statements' effects, what the approver is told, and what is pinned."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Final, Protocol
+
+from adapters._database.connection.client import Database
+from adapters._database.preview.announcements import announce
+from adapters._database.preview.constraints import require_no_blockers, require_valid_rows
+from adapters._database.preview.masked_values import Unmasked, unmask
+from adapters._database.preview.prediction import Effect, Mode, counted, predict
+from adapters._database.preview.reversibility import obstacles, suspected_deletions
+from adapters._database.preview.screening import screen
+from adapters._database.preview.write_checks import WriteChecks
+from adapters._database.preview.write_policies import naming_failed_policies
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, list_changes
+from adapters._database.rows import display
+from adapters._database.rows.catalog import Catalog, Table, Trigger
+from adapters._database.rows.changes import Overlay
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.source import RowSource, open_catalog
+from remit import Change, ChangeAction, Fact, Preview, Rejected
+
+TRANSACTION_S_MAX: Final = 120.0
+_DELETIONS_ARE_CHECKED: Final = (
+    "If triggers delete rows that an undo would not bring back, Remit rolls the change back and you are asked again."
+)
+_PAST: Final = {"insert": "inserted", "update": "changed", "delete": "deleted"}
+
+
+class Requested(Protocol):
+    """A statement as the agent gives it."""
+
+    sql: str
+    rows: int
+
+
+@dataclass(frozen=True)
+class Forecast:
+    """The effects of a call's statements, and why each cannot be undone, by table."""
+
+    catalog: Catalog
+    dialect: Dialect
+    effects: Sequence[Effect]
+    obstacles: Sequence[dict[Table, str]]
+    unmasked: Unmasked
+
+    @property
+    def is_reversible(self) -> bool:
+        """Whether an undo can reverse the whole call."""
+        return not any(self.obstacles)
+
+    @property
+    def triggers(self) -> dict[Trigger, Table]:
+        """The triggers and rules that the call fires."""
+        return {trigger: table for effect in self.effects for trigger, table in effect.triggers.items()}
+
+    @property
+    def state(self) -> str:
+        """A digest of everything that the approval covers."""
+        effects = [
+            (each.mode, each.table.root, each.rows, each.digest, list(each.counts.values()), _reached_tables(each))
+            for each in self.effects
+        ]
+        triggers = sorted((table.root, each.name, each.code) for each, table in self.triggers.items())
+        # Approvals of release 0.4.0 cover this value, in which a suspected deletion counts as an obstacle.
+        has_no_obstacle = self.is_reversible and not any(map(suspected_deletions, self.effects))
+        return hashlib.sha256((ascii((effects, triggers, has_no_obstacle)) + self.unmasked.digest).encode()).hexdigest()
+
+
+def timeout_s(database: Database) -> float:
+    """Return the time limit of one transaction."""
+    return min(database.settings.write_timeout_s, TRANSACTION_S_MAX)
+
+
+@contextmanager
+def numbered(index: int, count: int) -> Iterator[None]:
+    """Say which statement a refusal is about."""
+    try:
+        yield
+    except Rejected as error:
+        if count == 1:
+            raise
+        raise Rejected(error.code, f"Statement {index + 1}: {error.message}") from None
+
+
+async def forecast(
+    database: Database, statements: Sequence[Requested], overlay: Overlay, *, for_page: bool = False
+) -> Forecast:
+    """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
+    catalog = await open_catalog(database)
+    earlier = overlay.copy()
+    effects = []
+    found = []
+    async with database.reading(timeout_s(database)) as session:
+        source = RowSource(session, catalog, overlay, finds_patterns=for_page)
+        checks = WriteChecks(database, source)
+        for index, requested in enumerate(statements):
+            with numbered(index, len(statements)):
+                async with naming_failed_policies(source):
+                    effect = await predict(source, await screen(source, requested.sql), requested.rows)
+                await checks.require_allowed(effect)
+                announce(source.dialect, effect)
+                found.append(await obstacles(source, effect) or await checks.undo_obstacles(effect))
+                effect.add_to(overlay)
+                if effect.mode is Mode.LISTED:
+                    require_no_blockers(source, effect.cascade)
+                    await require_valid_rows(source, effect.changes)
+                effects.append(effect)
+    return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier))
+
+
+async def describe(database: Database, found: Forecast, earlier: Overlay) -> Preview:
+    """Return what the approver sees. `earlier` has the changes of a plan's earlier calls."""
+    parts = [_part(*each) for each in zip(found.unmasked.effects, found.obstacles, strict=True)]
+    rows = [change for part in parts for change in part.changes]
+    rows += [change for part in parts if part.patterns for change in part.patterns.examples()]
+    labels = await read_labels(database, found.catalog, found.dialect, rows, earlier)
+    listed = list_changes(parts, labels, is_proposal=True)
+    warnings = []
+    notes = display.trigger_notes(found.triggers)
+    for index, effect in enumerate(found.effects):
+        warnings += _warnings(effect, f"Statement {index + 1}" if len(parts) > 1 else "The statement")
+        notes += effect.notes
+        notes += [
+            f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
+            for table in effect.cascade.guarded
+            if table.is_filtered
+        ]
+    if suspected := [note for effect in found.effects for note in suspected_deletions(effect)]:
+        notes += [*suspected, _DELETIONS_ARE_CHECKED] if found.is_reversible else suspected
+    is_complete = not found.triggers and all(
+        effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
+        for effect in found.effects
+    )
+    return Preview(
+        replace(listed, is_complete=is_complete, notes=tuple(dict.fromkeys([*notes, *listed.notes]))),
+        state=found.state,
+        facts=_facts(found.effects),
+        warning=" ".join(dict.fromkeys(warnings)),
+        is_provisional=not earlier.is_exact,
+    )
+
+
+def _part(effect: Effect, irreversible: dict[Table, str]) -> Part:
+    if effect.mode is not Mode.UNKNOWN:
+        return Part(effect.changes, irreversible, effect.patterns, effect.counts)
+    entry = Change(
+        kind="row",
+        name=f"{effect.table.label}: {counted(effect.rows)} that cannot be shown",
+        action=display.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN,
+        after=effect.screened.statement.sql,
+        irreversible=irreversible.get(effect.table, ""),
+        count=max(effect.rows, 1),
+    )
+    return Part(unknown=entry)
+
+
+def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
+    """Return the tables and actions of the cascades whose rows are not listed."""
+    return sorted({(link.child.label, link.action) for link in (*effect.links, *effect.cascade.blind)})
+
+
+def _warnings(effect: Effect, subject: str) -> list[str]:
+    reached = ", ".join(f"{_PAST[action]} in {label}" for label, action in _reached_tables(effect))
+    warnings = list(effect.warnings)
+    if effect.mode is Mode.UNKNOWN:
+        warnings.append(
+            f"{subject}'s rows are unknown, because {effect.reason}. "
+            f"Remit checks only that it changes {counted(effect.rows)} of {effect.table.label}."
+        )
+    elif effect.mode is Mode.COUNTED:
+        warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
+    if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
+        warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
+    return warnings
+
+
+def _facts(effects: Sequence[Effect]) -> dict[str, Fact]:
+    events: set[tuple[str, str]] = set()
+    columns: set[str] = set()
+    rows = 0
+    for effect in effects:
+        events |= {(effect.table.label, effect.action), *_reached_tables(effect)}
+        events |= {(change.table.label, change.action) for change in effect.changes}
+        events |= {(effect.table.label, "update")} if effect.updated else set()
+        columns |= {f"{effect.table.label}.{name}" for name in (*effect.written, *effect.updated)}
+        rows += len(effect.changes) if effect.mode is Mode.LISTED else effect.rows + sum(effect.counts.values())
+    return display.facts(events, columns, rows)

@@ -1,0 +1,1 @@
+"""Keeps left-out columns from agents, and gives masked columns their pseudonyms."""

@@ -1,0 +1,1 @@
+"""The tools with which agents query a database and read its schema."""

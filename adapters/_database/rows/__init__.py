@@ -1,0 +1,1 @@
+"""Describes tables, and reads, compares and names their rows without loss."""

@@ -1,0 +1,85 @@
+"""Names rows and values for pages and messages. It shows no stored value that is left out."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Final
+
+from adapters._database.rows.catalog import Table, Trigger
+from adapters._database.rows.changes import Row, Unknown, Value, pick
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.geometry import as_coordinates
+from remit import ChangeAction, Fact
+
+PARTS_MAX: Final = 8
+_NAME_CHARS_MAX: Final = 60
+_KEYLESS_NAME_COLUMNS: Final = 4
+ACTIONS: Final = {"insert": ChangeAction.CREATE, "update": ChangeAction.CHANGE, "delete": ChangeAction.DELETE}
+
+
+def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: int) -> Any:
+    """Return a value for a page. Long text is cut to `chars_max` characters."""
+    if value is None:
+        return None
+    if isinstance(value, Unknown):
+        text: object = f"<known only at the write: {value.description}>"
+    elif table.columns[name].is_unreviewed:
+        text = "<left out>"
+    elif not dialect.is_sqlite and table.columns[name].base.endswith(("geometry", "geography")):
+        text = as_coordinates(value)
+    else:
+        text = dialect.show(value, table.columns[name])
+    return shortened(text, chars_max)
+
+
+def shortened(value: object, chars_max: int) -> Any:
+    """Cut a long text, and say how long it is."""
+    if not isinstance(value, str) or len(value) <= chars_max:
+        return value
+    return f"{value[:chars_max]}… <{len(value):,} characters in all>"
+
+
+def shown_values(dialect: Dialect, table: Table, columns: Sequence[str], values: Sequence[Value]) -> str:
+    """Return text such as `actor_id 1, film_id 23`."""
+    pairs = zip(columns, values, strict=True)
+    return ", ".join(f"{name} {shown(dialect, table, name, value, _NAME_CHARS_MAX)}" for name, value in pairs)
+
+
+def row_name(dialect: Dialect, table: Table, row: Row) -> str:
+    """Return a name such as `customer 41`. A row without a key is named by its first columns."""
+    key = table.visible_key
+    if not key:
+        names = [name for name in table.visible if isinstance(row.get(name), str)][:_KEYLESS_NAME_COLUMNS]
+        return f"{table.label} ({shown_values(dialect, table, names, pick(row, names)) or 'no key'})"
+    values = pick(row, key)
+    if any(isinstance(value, Unknown) for value in values):
+        return f"{table.label} (new)"
+    if len(key) == 1:
+        return f"{table.label} {shown(dialect, table, key[0], values[0], _NAME_CHARS_MAX)}"
+    return f"{table.label} ({shown_values(dialect, table, key, values)})"
+
+
+def joined(parts: Sequence[str]) -> str:
+    """Return `a, b and c`, and count what exceeds PARTS_MAX."""
+    if len(parts) > PARTS_MAX:
+        parts = [*parts[:PARTS_MAX], f"{len(parts) - PARTS_MAX} more"]
+    return " and ".join(filter(None, [", ".join(parts[:-1]), *parts[-1:]]))
+
+
+def trigger_notes(triggers: Mapping[Trigger, Table], *, is_undo: bool = False) -> list[str]:
+    """Name the triggers and rules that will run."""
+    if not triggers:
+        return []
+    names = "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in triggers.items())
+    note = f"These also run: {names}. What they change is not listed here, but the result will show it."
+    return [note if is_undo else f"{note} An undo reverses only the listed rows, and triggers run for it too."]
+
+
+def facts(events: Collection[tuple[str, str]], columns: Collection[str], rows: int) -> dict[str, Fact]:
+    """Return what rules can test. An event is a table's label and an action."""
+    return {
+        "tables": sorted({label for label, _ in events}),
+        "statements": sorted({action for _, action in events}),
+        "columns": sorted(columns),
+        "rows": rows,
+    }

@@ -1,0 +1,211 @@
+"""Reads rows for a preview or inside a write."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from adapters._database.connection.client import Database
+from adapters._database.connection.session import Session
+from adapters._database.postgresql.catalog import PostgresqlCatalog
+from adapters._database.rows.catalog import Catalog, Column, Name, Table
+from adapters._database.rows.changes import Budget, Identifier, Overlay, Row, RowId, Unknown, known, pick
+from adapters._database.rows.dialect import Dialect, PostgresqlDialect, SqliteDialect, column_list
+from adapters._database.settings import quoted
+from adapters._database.sqlite.catalog import SqliteCatalog
+from adapters._database.statement.text import tokenize
+
+_ROLES: WeakKeyDictionary[Database, tuple[str, str]] = WeakKeyDictionary()
+
+
+class TooManyRows(Exception):
+    """The rows do not fit in the call's budget."""
+
+
+class Match(NamedTuple):
+    """A row, and the searched values that found it."""
+
+    values: tuple[str, ...]
+    id: RowId
+    row: Row
+
+
+async def open_catalog(database: Database) -> Catalog:
+    """Return an empty catalog. Call it outside a transaction."""
+    if database.settings.is_sqlite:
+        return SqliteCatalog()
+    if database not in _ROLES:  # behind a pooler, a login's name need not be its role's
+        roles = []
+        for transaction in (database.reading, database.writing):
+            async with transaction() as session:
+                roles.append((await session.run("SELECT current_user")).rows[0][0])
+        _ROLES[database] = (roles[0], roles[1])
+    return PostgresqlCatalog(*_ROLES[database])
+
+
+@dataclass
+class RowSource:
+    """The tables as one transaction sees them, with an overlay.
+
+    Attributes:
+        sees_hidden: It runs as the writer, and its rows have all columns.
+        locks: It locks the rows that it reads.
+        finds_patterns: The rows are read for a page, which sums up even those that are too many to keep.
+    """
+
+    session: Session
+    catalog: Catalog
+    overlay: Overlay = field(default_factory=Overlay)
+    sees_hidden: bool = False
+    locks: bool = False
+    budget: Budget = field(default_factory=Budget)
+    finds_patterns: bool = False
+
+    def __post_init__(self) -> None:
+        self.dialect: Dialect = SqliteDialect() if self.session.settings.is_sqlite else PostgresqlDialect()
+
+    async def table(self, name: Name) -> Table:
+        """Return a table by its exact name."""
+        return await self.catalog.table(self.session, name)
+
+    def columns(self, table: Table) -> tuple[str, ...]:
+        """Return the columns that its rows have."""
+        return tuple(table.columns) if self.sees_hidden and "select" in table.rights else table.visible
+
+    def key(self, table: Table) -> tuple[str, ...]:
+        """Return the columns that identify its rows, if any."""
+        return table.key if self.sees_hidden and "select" in table.rights else table.visible_key
+
+    def select_list(self, columns: Iterable[str], alias: str = "") -> list[str]:
+        """Return the expressions whose results `decode` takes."""
+        return [self.dialect.read(column_list([name], alias)) for name in columns]
+
+    def decode(self, columns: Sequence[str], values: Sequence[Any]) -> Row:
+        """Make a row of the first values of a result."""
+        return dict(zip(columns, map(self.dialect.decode, values), strict=False))
+
+    def lock(self, table: Table, alias: str) -> str:
+        """Return the clause that locks a query's rows. SQLite's writer already holds the only lock."""
+        can_lock = self.locks and not self.dialect.is_sqlite and table.can_lock
+        return f" FOR UPDATE OF {alias}" if can_lock else ""
+
+    def listed(self, table: Table, rows: Collection[Row], prefix: str = "", *, names: Sequence[str] = ()) -> str:
+        """Return a query of these rows, in which unknown values are null and `remit_row` is the position."""
+        names = names or table.visible
+        columns = [table.columns[name] for name in names]
+        values = [[_stored(row[name]) for name in names] for row in rows]
+        listed = ", ".join(
+            f"({', '.join(map(self.dialect.literal, row, columns))}, {index})" for index, row in enumerate(values)
+        )
+        items = [
+            f"{self._with_affinity(f'column{index + 1}', column, [row[index] for row in values])} "
+            f"AS {quoted(prefix + column.name)}"
+            for index, column in enumerate(columns)
+        ]
+        return f"SELECT {', '.join(items)}, column{len(names) + 1} AS remit_row FROM (VALUES {listed}) AS v"
+
+    def _with_affinity(self, sql: str, column: Column, values: Sequence[str | None]) -> str:
+        """SQLite compares `id = '5'` by the column's affinity, which a VALUES list has only through a cast."""
+        classes = {value[0] for value in values if value} if self.dialect.is_sqlite else {""}
+        kept = {"INTEGER": {"i"}, "NUMERIC": {"i", "r"}, "REAL": {"r"}, "TEXT": {"t"}}.get(column.type)
+        return f"CAST({sql} AS {column.type})" if kept and classes <= kept else sql
+
+    def overlaid(self, table: Table, *, is_numbered: bool = False) -> str:
+        """Return a query of the table's visible columns after the overlay's changes."""
+        columns = column_list(table.visible)
+        union = f"SELECT {columns}, -1 AS remit_row FROM {table.sql}"
+        if rows := self.overlay.rows[table.root]:
+            union += f" UNION ALL {self.listed(table, rows.values())}"
+        query = f"SELECT {columns}{', remit_row' if is_numbered else ''} FROM ({union}) AS u"
+        key = table.visible_key
+        removed = [each for each in map(known, self.overlay.removed[table.root]) if each and len(each) == len(key)]
+        if not removed:
+            return query
+        # The condition is outside the union, so that PostgreSQL can still use the table's indexes in a join.
+        keys = self.dialect.values([table.columns[name] for name in key], removed)
+        return f"{query} WHERE remit_row >= 0 OR (({column_list(key)}) IN ({keys})) IS NOT TRUE"
+
+    async def matching(
+        self,
+        table: Table,
+        columns: Sequence[str],
+        searched: Iterable[tuple[str, ...]],
+        *,
+        types: Sequence[Column] = (),
+        is_only: bool = False,
+        limit: int | None = None,
+        budget: Budget | None = None,
+    ) -> list[Match]:
+        """Return the rows whose columns equal one of the searched tuples, which have these `types` or the columns'.
+
+        Raises TooManyRows if they exceed `budget`. `is_only` leaves out the tables that inherit from this one.
+        """
+        wanted = list(dict.fromkeys(searched))
+        if not wanted:
+            return []
+        types = types or [table.columns[name] for name in columns]
+        listed = ", ".join(
+            f"({index}, {', '.join(map(self.dialect.literal, values, types))})" for index, values in enumerate(wanted)
+        )
+        names = self.columns(table)
+        removed = self.overlay.removed[table.root]
+        condition = " AND ".join(f"t.{quoted(name)} = v.column{index + 2}" for index, name in enumerate(columns))
+        query = (
+            f"SELECT {', '.join(self.select_list(names, 't'))}, v.column1 FROM (VALUES {listed}) AS v "
+            f"JOIN {'ONLY ' if is_only and table.is_inherited else ''}{table.sql} AS t ON {condition}"
+        )
+        limit = max(budget.rows, 0) + 1 if budget else limit
+        query += "" if limit is None else f" LIMIT {limit + len(removed)}"
+        identify = Identifier(self.key(table))
+        found = []
+        fits = True
+        async with self.session.stream(query + self.lock(table, "t")) as results:
+            async for result in results:
+                row = self.decode(names, result)
+                if fits and (row_id := identify(row)) not in removed:
+                    fits = budget is None or budget.take(row)
+                    found.append(Match(wanted[int(result[-1])], row_id, row))
+        if not fits:
+            raise TooManyRows
+        return found + self._matching_overlay(table, columns, set(wanted))
+
+    def _matching_overlay(self, table: Table, columns: Sequence[str], wanted: set[tuple[str, ...]]) -> list[Match]:
+        rows = self.overlay.rows[table.root].items()
+        keyed = ((known(pick(row, columns)), row_id, row) for row_id, row in rows)
+        return [Match(values, row_id, row) for values, row_id, row in keyed if values and values in wanted]
+
+    async def by_key(self, table: Table, rows: Iterable[Row]) -> dict[RowId, Row]:
+        """Return the current rows that have the keys of these rows."""
+        key = self.key(table)
+        searched = (values for row in rows if (values := known(pick(row, key))))
+        return {match.values: match.row for match in await self.matching(table, key, searched)}
+
+    async def defaults(self, columns: Sequence[Column]) -> dict[str, str | Unknown | None]:
+        """Return the columns' defaults. Only constants are evaluated, because a function might write."""
+        found: dict[str, str | Unknown | None] = {}
+        constants = []
+        for column in columns:
+            text = tokenize(column.default, is_sqlite=self.dialect.is_sqlite)
+            if column.is_generated or column.is_serial or "nextval" in text.calls:
+                found[column.name] = Unknown("generated")
+            elif text.calls or self.dialect.varies(text, column):
+                found[column.name] = Unknown(column.default)
+            elif self.dialect.is_sqlite and len(text) == 1 and not text.is_constant:
+                found[column.name] = Unknown(column.default)  # SQLite takes a bare name as a string
+            elif text:
+                constants.append(column)
+            else:
+                found[column.name] = None
+        if constants:
+            items = (self.dialect.read(self.dialect.assigned(column.default, column)) for column in constants)
+            result = await self.session.run(f"SELECT {', '.join(items)}")
+            found |= self.decode([column.name for column in constants], result.rows[0])
+        return found
+
+
+def _stored(value: str | Unknown | None) -> str | None:
+    return None if isinstance(value, Unknown) else value

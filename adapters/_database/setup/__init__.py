@@ -1,0 +1,1 @@
+"""Prepares a database for Remit, checks it for `remit doctor`, and removes what it added."""

@@ -1,0 +1,189 @@
+"""Finds the columns that may hold a copy of a left-out column, such as those of an audit log."""
+
+from __future__ import annotations
+
+import re
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import psycopg
+
+from adapters._database.privacy.column_types import POSTGRESQL_TYPES, SQLITE_TYPES, TableName, Types, types_by_table
+from adapters._database.privacy.secret_names import can_hold_text, words
+from adapters._database.settings import SQLITE_SCHEMA, Settings
+from adapters._database.statement.text import tokenize
+
+ColumnName = tuple[str, str, str]
+
+_TRIGGERS: Final = """
+SELECT nspname, relname, prosrc, encode(tgargs, 'escape'), tgoldtable, tgnewtable
+FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_class c ON c.oid = tgrelid
+JOIN pg_namespace n ON n.oid = relnamespace WHERE NOT tgisinternal
+"""
+_FUNCTIONS: Final = """
+SELECT lower(proname), string_agg(prosrc, ';') FROM pg_proc
+WHERE pronamespace <> 'pg_catalog'::regnamespace AND prosrc ~* 'insert' GROUP BY 1
+"""
+# Each row is a column and the column that it repeats: through a foreign key, or as a generated column.
+_DERIVED: Final = """
+WITH pairs (relation, number, source, source_number) AS (
+  SELECT conrelid, unnest(conkey), confrelid, unnest(confkey) FROM pg_constraint WHERE contype = 'f'
+  UNION SELECT adrelid, adnum, adrelid, found[1]::int2
+  FROM pg_attrdef, regexp_matches(adbin::text, ':varattno (\\d+)', 'g') AS found)
+SELECT n.nspname, c.relname, a.attname, sn.nspname, s.relname, sa.attname FROM pairs
+JOIN pg_class c ON c.oid = relation JOIN pg_namespace n ON n.oid = c.relnamespace
+JOIN pg_attribute a ON a.attrelid = relation AND a.attnum = number
+JOIN pg_class s ON s.oid = source JOIN pg_namespace sn ON sn.oid = s.relnamespace
+JOIN pg_attribute sa ON sa.attrelid = source AND sa.attnum = source_number
+"""
+_SQLITE_FOREIGN_KEYS: Final = """
+SELECT 'main', m.name, f."from", 'main', f."table", p.name FROM sqlite_master m, pragma_foreign_key_list(m.name) f
+JOIN pragma_table_xinfo(f."table") p ON p.name = f."to" COLLATE NOCASE OR (f."to" IS NULL AND p.pk = f.seq + 1)
+WHERE m.type = 'table'
+"""
+_SQLITE_GENERATED: Final = """
+SELECT m.name, c.name, m.sql FROM sqlite_master m, pragma_table_xinfo(m.name) c
+WHERE m.type = 'table' AND m.rootpage > 0 AND c.hidden > 1
+"""
+_NOT_COPYING: Final = re.compile(
+    r"--[^\n]*|/\*.*?\*/|\b(?:return|raise)\b[^;]*|\bend\s+if\b|\b(?:els)?if\b[^;]*?\bthen\b", re.S
+)
+_INSERT: Final = re.compile(r"\b(?:insert|replace)(?:\s+or\s+\w+)?\s+into\s+(?:(\w+)\.)?(\w+)\s*(?:\(([\w\s,]*)\))?")
+_WHOLE_ROW: Final = re.compile(r"\b(?:new|old)\b(?!\.\w)|\bcurrent_query\b")
+_ABOUT_THE_CHANGE: Final = re.compile(
+    r"(^|_)(id|op|operation|action|event|type|kind|label|table|schema|name|user|by|role|addr|ip|oid|relid)$"
+)
+_HISTORY_WORDS: Final = r"(?:audit(?:s|_?logs?|_trail)?|histor(?:y|ies|ical)|versions?|revisions?|logs?|archive|backup)"
+_HISTORY_TABLE: Final = re.compile(r"audit|histor|(^|_)(versions?|revisions?|activity_log|logged_actions)$")
+_RECORD_COLUMN: Final = re.compile(
+    r"object(_changes)?|(audited_|recorded_)?changes(_text)?|serialized_data|row_data|changed_fields|(old_)?record"
+    r"|(old|new|previous|original)_(values?|data|row|record)"
+)
+
+
+@dataclass(frozen=True)
+class _Trigger:
+    """A trigger that inserts rows. `targets` has the tables, each with the columns that it may fill."""
+
+    table: TableName
+    columns: frozenset[str]
+    copies_rows: bool
+    targets: Mapping[TableName, Sequence[str]]
+
+
+@dataclass(frozen=True)
+class DataFlow:
+    """The columns' types, and the ways in which the database copies values."""
+
+    types: Types = field(default_factory=dict)
+    triggers: Sequence[_Trigger] = ()
+    derived: Sequence[tuple[ColumnName, ColumnName]] = ()
+
+    def copies(self, settings: Settings) -> Iterator[ColumnName]:
+        """Yield the columns that may repeat something that is left out."""
+        hidden = {
+            table: found
+            for table, columns in self.types.items()
+            if table[0] != settings.marker_schema
+            and (found := {column.lower() for column in columns if settings.hides(*table, column)})
+        }
+        for column, source in self.derived:
+            if settings.hides(*source) and not settings.hides(*source[:2]):
+                yield column
+        for trigger in self.triggers:
+            yield from self._copied_by(trigger, hidden.get(trigger.table, set()))
+        if hidden:
+            yield from self._in_history_tables(hidden)
+
+    def _copied_by(self, trigger: _Trigger, hidden: set[str]) -> Iterator[ColumnName]:
+        source = {column.lower(): type_name for column, type_name in self.types.get(trigger.table, {}).items()}
+        copied = hidden if trigger.copies_rows else hidden & trigger.columns
+        has_text = any(can_hold_text(source[column]) for column in copied)
+        for table, columns in trigger.targets.items() if copied else ():
+            for column in columns:
+                type_name = self.types[table][column]
+                if column.lower() in source:
+                    is_copy = column.lower() in copied
+                else:
+                    fits = can_hold_text(type_name) or not (has_text or trigger.copies_rows)
+                    is_copy = fits and not _ABOUT_THE_CHANGE.search(words(column))
+                    is_copy |= any(words(column).endswith(f"_{name}") for name in copied - {"id"})
+                if is_copy:
+                    yield (*table, column)
+
+    def _in_history_tables(self, hidden: Mapping[TableName, set[str]]) -> Iterator[ColumnName]:
+        """An application can keep a history without triggers, so only the names tell."""
+        by_name: defaultdict[str, set[str]] = defaultdict(set)
+        for (_, name), columns in hidden.items():
+            by_name[_singular(words(name))] |= columns
+        for table, types in self.types.items():
+            name = words(table[1])
+            original = re.sub(rf"_{_HISTORY_WORDS}$|^{_HISTORY_WORDS}_|historical", "", name)
+            repeated = by_name[_singular(original)] - {"id"} if original != name else set()
+            is_history = _HISTORY_TABLE.search(name) or _HISTORY_TABLE.search(words(table[0]))
+            for column, type_name in types.items():
+                holds_records = is_history and _RECORD_COLUMN.fullmatch(words(column)) and can_hold_text(type_name)
+                if holds_records or column.lower() in repeated:
+                    yield (*table, column)
+
+
+def _singular(name: str) -> str:
+    return name.removesuffix("s")
+
+
+def postgresql_data_flow(connection: psycopg.Connection[Any]) -> DataFlow:
+    """Read the catalog. A trigger's code includes that of the functions which it calls directly."""
+    types = types_by_table(connection.execute(POSTGRESQL_TYPES))
+    tables = _by_name(types)
+    functions = dict(connection.execute(_FUNCTIONS).fetchall())
+    triggers = []
+    for schema, table, code, arguments, *transition_tables in connection.execute(_TRIGGERS):
+        called = [functions.get(name, "") for name in set(re.findall(r'(\w+)"?\s*\(', code.lower()))]
+        text = ";".join([code, *called])
+        for name in filter(None, transition_tables):
+            text = re.sub(rf"\b{re.escape(name)}\b", "new", text)
+        # A general history trigger, which may be compiled, gets its table as an argument.
+        named = [each for each in arguments.split("\\000") if re.search(_HISTORY_WORDS, each.lower())]
+        text += "".join(f"; insert into {name} select new" for name in named)
+        triggers.append(_trigger((schema, table), text, types, tables))
+    return DataFlow(types, triggers, [(row[:3], row[3:]) for row in connection.execute(_DERIVED)])
+
+
+def sqlite_data_flow(connection: sqlite3.Connection) -> DataFlow:
+    """Read the catalog."""
+    types = types_by_table(connection.execute(SQLITE_TYPES))
+    tables = _by_name(types)
+    triggers = [
+        _trigger(table, re.split(r"(?i)\bbegin\b", code, maxsplit=1)[-1], types, tables)
+        for name, code in connection.execute("SELECT tbl_name, sql FROM sqlite_master WHERE type = 'trigger'")
+        for table in tables.get(name.lower(), ())
+    ]
+    derived = [(row[:3], row[3:]) for row in connection.execute(_SQLITE_FOREIGN_KEYS)]
+    for table, column, sql in connection.execute(_SQLITE_GENERATED):
+        text = tokenize(sql, is_sqlite=True)
+        for definition in text[text.find("(") + 1 : text.find(")")].split():
+            if definition.tokens[0].text == column.lower():
+                derived += [((SQLITE_SCHEMA, table, column), (SQLITE_SCHEMA, table, name)) for name in definition.names]
+    return DataFlow(types, triggers, derived)
+
+
+def _by_name(types: Types) -> Mapping[str, Sequence[TableName]]:
+    tables = defaultdict(list)
+    for table in types:
+        tables[table[1].lower()].append(table)
+    return tables
+
+
+def _trigger(table: TableName, code: str, types: Types, tables: Mapping[str, Sequence[TableName]]) -> _Trigger:
+    text = _NOT_COPYING.sub(" ", re.sub(r'["`\[\]]', "", code.lower()))
+    targets: defaultdict[TableName, list[str]] = defaultdict(list)
+    for schema, name, listed in _INSERT.findall(text):
+        for target in tables.get(name, ()):
+            if target != table and schema in ("", target[0].lower()):
+                filled = [column for column in types[target] if column.lower() in re.findall(r"\w+", listed)]
+                targets[target] += filled or types[target]
+    columns = frozenset(re.findall(r"\b(?:new|old)\.(\w+)", text))
+    return _Trigger(table, columns, _WHOLE_ROW.search(text) is not None, targets)

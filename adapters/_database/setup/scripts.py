@@ -1,0 +1,135 @@
+"""The SQL that creates the logins, their grants and the marker table, and the SQL that removes them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+
+from adapters._database.privacy.masks import mask_removal
+from adapters._database.settings import MARKER_TABLE, Settings, literal, quoted
+from adapters._database.setup.survey import Relation
+
+_WRITES = "SELECT, INSERT, UPDATE, DELETE"
+
+
+def own_logins(marker_schema: str) -> tuple[str, str]:
+    """Return the names of the reader and the writer that setup creates."""
+    return f"{marker_schema}_reader", f"{marker_schema}_writer"
+
+
+def has_own_logins(settings: Settings) -> bool:
+    """Return whether setup made the logins. It never changes the rights of other logins on the user's tables."""
+    return (settings.reader, settings.writer) == own_logins(settings.marker_schema)
+
+
+def login_statement(login: str, verifier: str, *, exists: bool = False) -> str:
+    """Create a login. `verifier` is the password's SCRAM hash where the server accepts one, to keep it out of logs."""
+    return f"{'ALTER' if exists else 'CREATE'} ROLE {quoted(login)} LOGIN PASSWORD {literal(verifier)}"
+
+
+def marker_statements(settings: Settings) -> list[str]:
+    """Create the table in which each write records that it committed."""
+    time = "text NOT NULL DEFAULT CURRENT_TIMESTAMP" if settings.is_sqlite else "timestamptz NOT NULL DEFAULT now()"
+    payload = "blob" if settings.is_sqlite else "bytea"
+    columns = f"key text PRIMARY KEY, written_at {time}, summary text NOT NULL DEFAULT '', payload {payload}"
+    table = quoted(MARKER_TABLE) if settings.is_sqlite else settings.marker
+    statements = [
+        f"CREATE TABLE IF NOT EXISTS {table} ({columns})",
+        f"CREATE INDEX IF NOT EXISTS {MARKER_TABLE}_expiry ON {table} (written_at) WHERE payload IS NOT NULL",
+    ]
+    if settings.is_sqlite:
+        return statements
+    schema = quoted(settings.marker_schema)
+    return [
+        f"CREATE SCHEMA IF NOT EXISTS {schema}",
+        *statements,
+        f"REVOKE ALL ON {table} FROM PUBLIC, {quoted(settings.reader)}",  # default privileges may have granted it
+        f"GRANT USAGE ON SCHEMA {schema} TO {quoted(settings.writer)}",
+        f"GRANT SELECT, INSERT, UPDATE ON {table} TO {quoted(settings.writer)}",
+    ]
+
+
+def grant_statements(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Give the logins their rights on the user's tables. Running it again applies a changed `leave_out`.
+
+    The writer can read left-out columns, because an undo must restore whole rows. `setup_needs` adds what triggers
+    need, such as a left-out audit log.
+    """
+    statements = []
+    for schema, members in groupby(relations, lambda relation: relation.schema):
+        if schema != settings.marker_schema:
+            statements += _schema_grants(settings, schema, list(members))
+    return statements
+
+
+def reader_grants(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Return the part of `grant_statements` that concerns the reader."""
+    reader = quoted(settings.reader)
+    statements = [each.removesuffix(f", {quoted(settings.writer)}") for each in grant_statements(settings, relations)]
+    return [each for each in statements if each.endswith(reader)]
+
+
+def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -> list[str]:
+    reader = quoted(settings.reader)
+    writer = quoted(settings.writer)
+    ours = [each for each in relations if each.is_grantable and not each.is_internal]
+    tables = [each for each in ours if not each.is_sequence]
+    sequences = [each for each in ours if each.is_sequence]
+    if not ours:
+        return []
+    is_whole_schema = len(ours) == len(relations)
+    all_tables = f"ALL TABLES IN SCHEMA {quoted(schema)}" if is_whole_schema else _names(tables)
+    all_sequences = f"ALL SEQUENCES IN SCHEMA {quoted(schema)}" if is_whole_schema else f"SEQUENCE {_names(sequences)}"
+    hidden = [table for table in tables if settings.hides(schema, table.name)]
+    statements = []
+    if not settings.hides(schema):
+        statements.append(f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {reader}, {writer}")
+        if tables:
+            statements += [f"GRANT SELECT ON {all_tables} TO {reader}", f"GRANT {_WRITES} ON {all_tables} TO {writer}"]
+    if sequences and statements:
+        statements.append(f"GRANT USAGE ON {all_sequences} TO {writer}")
+    if hidden:
+        statements.append(f"REVOKE ALL ON {all_tables if hidden == tables else _names(hidden)} FROM {reader}, {writer}")
+    for table in tables:
+        if not settings.hides(schema, table.name):
+            statements += _column_grants(settings, table)
+    return statements
+
+
+def _column_grants(settings: Settings, table: Relation) -> list[str]:
+    """Limit the reader to the columns of a table that are not left out. Empty if none is left out."""
+    shown = [column for column in table.columns if not settings.hides(table.schema, table.name, column)]
+    if len(shown) == len(table.columns):
+        return []
+    reader = quoted(settings.reader)
+    revoke = f"REVOKE ALL ON {_names([table])} FROM {reader}"
+    grant = f"GRANT SELECT ({', '.join(map(quoted, shown))}) ON {_names([table])} TO {reader}"
+    return [revoke, grant] if shown else [revoke]
+
+
+def removal_statements(settings: Settings) -> list[str]:
+    """Remove everything that setup created."""
+    statements = [*mask_removal(settings), f"DROP TABLE IF EXISTS {settings.marker}"]
+    if settings.is_sqlite:
+        return statements
+    statements.append(f"DROP SCHEMA IF EXISTS {quoted(settings.marker_schema)}")
+    if has_own_logins(settings):
+        logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
+        # Without superuser rights, DROP OWNED needs membership in the roles. It drops their policies too.
+        # The grantee is named, because the keyword CURRENT_USER there crashes Supabase's supautils before 3.2.3.
+        membership = _block(f"EXECUTE {literal(f'GRANT {logins} TO ')} || quote_ident(current_user)")
+        statements += [membership, f"DROP OWNED BY {logins}", f"DROP ROLE {logins}"]
+    elif settings.all_rows:
+        name = literal(settings.marker_schema)
+        policies = f"SELECT polrelid::regclass FROM pg_policy WHERE polname = {name}"  # noqa: S608 - name is escaped
+        drop = f"EXECUTE {literal(f'DROP POLICY {quoted(settings.marker_schema)} ON ')} || t"
+        statements.append(_block(f"DECLARE t regclass; BEGIN FOR t IN {policies} LOOP {drop}; END LOOP; END"))
+    return statements
+
+
+def _block(statement: str) -> str:
+    return f"DO $remit$ BEGIN {statement}; END $remit$"
+
+
+def _names(relations: Sequence[Relation]) -> str:
+    return ", ".join(quoted(relation.schema, relation.name) for relation in relations)

@@ -1,0 +1,1 @@
+"""Divides an agent's SQL into tokens and clauses, without a connection."""

@@ -1,0 +1,1 @@
+"""Saves the rows of a write, and restores them unless someone has changed them since."""

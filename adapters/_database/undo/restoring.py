@@ -1,0 +1,159 @@
+"""Writes the rows of an undo, and checks the result."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from graphlib import CycleError, TopologicalSorter
+
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange, RowId, by_table, known, pick
+from adapters._database.rows.dialect import column_list
+from adapters._database.rows.display import row_name
+from adapters._database.rows.source import RowSource
+from adapters._database.settings import quoted
+from remit import Rejected
+
+
+async def restore(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> None:
+    """Make these changes, step by step. Raises Rejected unless the rows then have their values."""
+    is_sqlite = source.dialect.is_sqlite
+    await source.session.run("PRAGMA defer_foreign_keys = ON" if is_sqlite else "SET CONSTRAINTS ALL DEFERRED")
+    refilled = {change.table for step in steps for change in step if change.before is None}
+    for step in steps:
+        for table, changes in by_table(each for each in step if each.after is None).items():
+            await _delete(source, table, table.key, [change.row for change in changes])
+        for table, changes in by_table(each for each in step if each.action == "update" and not each.cause).items():
+            await _update(source, table, changes)
+        await _insert(source, by_table(each for each in step if each.before is None), refilled)
+        groups = by_table(step)
+        for table, changes in groups.items():
+            await _update(source, table, await _remaining(source, table, changes))
+        for table, changes in groups.items():
+            await _require_restored(source, table, changes)
+    if not is_sqlite:
+        await source.session.run("SET CONSTRAINTS ALL IMMEDIATE")
+
+
+def _values(source: RowSource, table: Table, columns: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    stored = [[value if isinstance(value, str) else None for value in row] for row in rows]
+    return source.dialect.values([table.columns[name] for name in columns], stored)
+
+
+def _join(columns: Sequence[str]) -> str:
+    return " AND ".join(f"t.{quoted(name)} = v.column{index + 1}" for index, name in enumerate(columns))
+
+
+async def _delete(source: RowSource, table: Table, columns: Sequence[str], rows: Iterable[Row]) -> None:
+    values = _values(source, table, columns, (pick(row, columns) for row in rows))
+    await source.session.run(
+        f"DELETE FROM {table.sql} WHERE ({column_list(columns)}) IN (SELECT * FROM ({values}) AS v)"
+    )
+
+
+async def _update(source: RowSource, table: Table, changes: Sequence[RowChange]) -> None:
+    batches: defaultdict[tuple[object, tuple[str, ...]], list[RowChange]] = defaultdict(list)
+    is_ordered = _passes_on_unique_values(table, changes)
+    for index, change in enumerate(changes):
+        batches[index if is_ordered else None, change.written].append(change)
+    for (_, written), batch in batches.items():
+        rows = ((*change.id, *pick(change.row, written)) for change in batch)
+        values = _values(source, table, (*table.key, *written), rows)
+        assignments = ", ".join(f"{quoted(name)} = v.column{len(table.key) + n + 1}" for n, name in enumerate(written))
+        await source.session.run(
+            f"UPDATE {table.sql} AS t SET {assignments} FROM ({values}) AS v WHERE {_join(table.key)}"
+        )
+
+
+def _passes_on_unique_values(table: Table, changes: Sequence[RowChange]) -> bool:
+    """If one row takes another's unique value, as after `position = position + 1`, the order of the rows matters."""
+    for columns in table.uniques.values():
+        altered = [change for change in changes if change.alters(columns)]
+        held = {known(pick(change.before or {}, columns)) for change in altered} - {None}
+        if any(known(pick(change.row, columns)) in held for change in altered):
+            return True
+    return False
+
+
+async def _insert(source: RowSource, groups: Mapping[Table, Sequence[RowChange]], refilled: Collection[Table]) -> None:
+    """Insert parents first. PostgreSQL checks a cycle of tables as a whole if one statement fills them all."""
+    statements = {}
+    for table, changes in groups.items():
+        columns = changes[0].written
+        values = _values(source, table, columns, (pick(change.row, columns) for change in changes))
+        overriding = "" if source.dialect.is_sqlite else " OVERRIDING SYSTEM VALUE"
+        statements[table] = f"INSERT INTO {table.sql} ({column_list(columns)}){overriding} {values}"
+    parents = {child: [each for each in groups if each is not child and _refers(child, each)] for child in groups}
+    try:
+        order = list(TopologicalSorter(parents).static_order())
+    except CycleError:
+        order = list(groups)
+        if not source.dialect.is_sqlite:
+            ctes = ", ".join(f"step{index} AS ({sql})" for index, sql in enumerate(statements.values()))
+            await source.session.run(f"WITH {ctes} SELECT 1")
+            return
+    for table in order:
+        earlier = await _children(source, table, groups[table], refilled)
+        await source.session.run(statements[table])
+        # A trigger that gives each new row a child would duplicate the children that the undo is about to restore.
+        for child, rows in (await _children(source, table, groups[table], refilled)).items():
+            if added := [row for row_id, row in rows.items() if row_id not in earlier[child]]:
+                await _delete(source, child, child.key, added)
+
+
+def _refers(child: Table, parent: Table) -> bool:
+    return any(key.child == (child.schema, child.name) for key in parent.referenced_by)
+
+
+async def _children(
+    source: RowSource, table: Table, changes: Sequence[RowChange], refilled: Collection[Table]
+) -> dict[Table, dict[RowId, Row]]:
+    """Return the rows of other refilled tables that refer to these rows, if inserting those fires a trigger."""
+    children: defaultdict[Table, dict[RowId, Row]] = defaultdict(dict)
+    for key in table.referenced_by if table.fired_by("insert") else ():
+        child = await source.table(key.child)
+        if child in refilled and child is not table:
+            searched = (values for change in changes if (values := known(pick(change.row, key.parent_columns))))
+            types = [table.columns[name] for name in key.parent_columns]
+            matches = await source.matching(child, key.columns, searched, types=types)
+            children[child] |= {match.id: match.row for match in matches}
+    return children
+
+
+async def _remaining(source: RowSource, table: Table, changes: Sequence[RowChange]) -> list[RowChange]:
+    """Return the updates that are still needed: of cascaded rows, and of restored rows that a trigger has altered."""
+    wanted = [change for change in changes if change.after and (change.cause or change.before is None)]
+    current = await source.by_key(table, (row for change in wanted for row in (change.row, change.before) if row))
+    remaining = []
+    for change in wanted:
+        row = current.get(pick(change.row, table.key)) or current.get(change.id)
+        if row and (written := tuple(name for name in change.written if row[name] != change.row[name])):
+            remaining.append(replace(change, id=pick(row, table.key), before=row, written=written))
+    return remaining
+
+
+async def _require_restored(source: RowSource, table: Table, changes: Sequence[RowChange]) -> None:
+    current = await source.by_key(table, (change.row for change in changes))
+    refilled = {pick(change.row, table.key) for change in changes if change.after}
+    for change in changes:
+        row_id = pick(change.row, table.key)
+        row = current.get(row_id)
+        if change.after is None:
+            is_restored = row is None or row_id in refilled or pick(row, table.key) in refilled
+        else:
+            is_restored = row is not None and _took_effect(change, row)
+        if not is_restored:
+            name = row_name(source.dialect, table, change.row)
+            message = f"A trigger or rule kept {name} from being restored, so the undo was rolled back."
+            raise Rejected("outcome_differs", message)
+
+
+def _took_effect(change: RowChange, row: Row) -> bool:
+    """A table's trigger may adjust restored values, which the result then reports. It must not cancel the change."""
+    if pick(row, change.written) == pick(change.row, change.written):
+        return True
+    is_cancelled = change.before is not None and pick(row, change.written) == pick(change.before, change.written)
+    return bool(change.table.triggers) and not is_cancelled

@@ -1,0 +1,139 @@
+"""Works out the changes that reverse a write, and refuses them if someone has changed its rows since."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from adapters._database.preview.constraints import require_valid_rows
+from adapters._database.rows import display
+from adapters._database.rows.cascades import Cascade, follow
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, Unknown, by_table, pick
+from adapters._database.rows.hidden_errors import without_hidden_values
+from adapters._database.rows.source import RowSource, TooManyRows
+from adapters._database.side_effects.attribution import Attribution
+from adapters._database.undo.saved_rows import Saved, dependent_digest
+from remit import Rejected
+
+
+@dataclass
+class Reversal:
+    """The changes that reverse each statement, last statement first, and all that they set off."""
+
+    steps: list[list[RowChange]] = field(default_factory=list)
+    cascades: list[Cascade] = field(default_factory=list)
+    is_provisional: bool = False
+
+    @property
+    def own_changes(self) -> list[RowChange]:
+        """The changes that reverse the saved ones."""
+        return [change for step in self.steps for change in step]
+
+    @property
+    def changes(self) -> list[RowChange]:
+        """Those changes with their cascades."""
+        return [change for cascade in self.cascades for change in cascade.changes.values()]
+
+
+async def plan_reversal(source: RowSource, saved: Saved, attribution: Attribution) -> Reversal:
+    """Check the whole undo before any of it runs, and add it to the source's overlay."""
+    reversal = Reversal()
+    with without_hidden_values({change.table for change in saved.left}):
+        for table, left in by_table(saved.left).items():
+            reversal.is_provisional |= not await _is_as_left(source, table, left, attribution)
+        for step in reversed(saved.steps):
+            changes = await _reversed(source, step)
+            cascade = await _follow(source, saved, changes)
+            source.overlay.apply(list(cascade.changes.values()), sees_hidden=True)
+            try:
+                await require_valid_rows(source, changes)
+            except Rejected as error:
+                if error.code != "constraint_violated":
+                    raise
+                raise Rejected(CHANGED_SINCE, f"The rows cannot be restored any more. {error.message}") from None
+            reversal.steps.append(changes)
+            reversal.cascades.append(cascade)
+    return reversal
+
+
+def _changed(source: RowSource, table: Table, row: Row, what: str) -> Rejected:
+    return Rejected(CHANGED_SINCE, f"{display.row_name(source.dialect, table, row)} {what} after this command.")
+
+
+async def _is_as_left(source: RowSource, table: Table, left: Sequence[RowChange], attribution: Attribution) -> bool:
+    """Raises Rejected after someone's change. Returns False if an earlier undo's trigger may yet put a row right."""
+    current = await source.by_key(table, (change.row for change in left))
+    own_keys = {change.id for change in left if change.after}
+    is_as_left = True
+    for change in left:
+        row = current.get(pick(change.row, table.key))
+        if row is None and change.after is not None:
+            raise _changed(source, table, change.row, "was deleted")
+        # Under a collation such as NOCASE, the old key of a renamed row still finds that row.
+        if row is not None and change.after is None and pick(row, table.key) not in own_keys:
+            raise _changed(source, table, change.row, "was created again")
+        if row is None or change.after is None:
+            continue
+        names = [name for name in change.after if not table.columns[name].is_generated]
+        edited = await attribution.edited(change, row, names)
+        if change.before is None:
+            edited += await _filled_columns(source, change, row)
+        if source.overlay.is_disturbed(table) or all(isinstance(row[name], Unknown) for name in edited):
+            is_as_left &= not edited
+        else:
+            shown = ", ".join(name for name in edited if name in table.visible) or "a left-out column"
+            raise _changed(source, table, change.row, f"was changed ({shown})")
+    return is_as_left
+
+
+async def _filled_columns(source: RowSource, inserted: RowChange, row: Row) -> list[str]:
+    """Return the columns that were added after a row was inserted, and hold something other than a constant default."""
+    columns = inserted.table.columns
+    added = [each for name, each in columns.items() if name not in inserted.row and not each.is_generated]
+    filled = [column for column in added if row[column.name] is not None]
+    defaults = await source.defaults(filled)
+    return [column.name for column in filled if row[column.name] != defaults[column.name]]
+
+
+async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowChange]:
+    changes = []
+    for table, saved in by_table(step).items():
+        current = await source.by_key(table, (change.after for change in saved if change.after))
+        for change in reversed(saved):
+            if change.after is None:
+                row = change.row
+                added = await source.defaults([each for name, each in table.columns.items() if name not in row])
+                written = tuple(name for name in row if not table.columns[name].is_generated)
+                changes.append(RowChange(table, (object(),), None, {**row, **added}, written))
+                continue
+            row_id = pick(change.after, table.key)
+            if row_id not in current:
+                raise _changed(source, table, change.after, "was deleted")
+            after = None if change.before is None else {**current[row_id], **change.before}
+            changes.append(
+                RowChange(table, row_id, current[row_id], after, change.written if after else (), change.cause)
+            )
+    return changes
+
+
+async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange]) -> Cascade:
+    """Refuse an undo that would reach rows that came after the command."""
+    own = {(change.table.root, change.id): change for change in changes}
+    try:
+        cascade = await follow(replace(source, budget=Budget(rows=2 * Budget().rows)), changes, follows_hidden=True)
+    except TooManyRows:
+        raise Rejected(CHANGED_SINCE, "Many rows have come to refer to the rows of this command.") from None
+    for link, parent in cascade.blockers:
+        if link.child.root not in saved.blocked_by and not (link.key.is_deferred and _is_own_table(saved, link.child)):
+            raise _changed(source, parent.table, parent.before or {}, f"gained rows in {link.child.label}")
+    for place, change in cascade.changes.items():
+        if place not in own and dependent_digest(change) not in saved.dependents:
+            name = display.row_name(source.dialect, change.table, change.before or {})
+            raise Rejected(CHANGED_SINCE, f"{name} now refers to a row of {change.cause} that this command wrote.")
+    return cascade
+
+
+def _is_own_table(saved: Saved, table: Table) -> bool:
+    """With a deferred key, a write can insert a child before its parent. The commit then decides."""
+    return any(change.table.root == table.root for change in saved.left)

@@ -1,0 +1,138 @@
+"""What a write saves for its undo: each statement's changes, and the rows as the whole write left them."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from adapters._database.rows.cascades import follow
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, RowId, by_table, pick, triggers_of
+from adapters._database.rows.source import RowSource, TooManyRows
+from adapters._database.side_effects.model import TableEffect, decode
+from remit import Rejected
+
+
+@dataclass(frozen=True)
+class Saved:
+    """A write's rows.
+
+    Attributes:
+        steps: The changes of each statement. An update has only the key and the columns that changed.
+        left: The values that an undo requires, as changes to them. A deletion stands for a key that must be free.
+        dependents: Digests of the rows that triggers attached to the inserted rows.
+        blocked_by: The tables in which such rows keep an inserted row from being deleted.
+        side_effects: What triggers did. None if release 0.4.0 made the write, which did not measure that.
+    """
+
+    steps: Sequence[Sequence[RowChange]]
+    left: Sequence[RowChange]
+    dependents: frozenset[str]
+    blocked_by: frozenset[str]
+    side_effects: Sequence[TableEffect] | None
+
+
+def dependent_digest(change: RowChange) -> str:
+    """Identify a row by its values, apart from those that triggers keep up to date."""
+    table = change.table
+    stamped = table.stamped(table.triggers)
+    values = [item for item in (change.before or {}).items() if item[0] not in stamped]
+    return hashlib.sha256(ascii((table.root, values)).encode()).hexdigest()
+
+
+async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[str, Any]:
+    """Return the document for the marker. Call it after the last statement, in the write's transaction."""
+    trimmed = [[_trimmed(change) for change in step if change.alters(change.written)] for step in steps]
+    left = await _left(source, trimmed)
+    document: dict[str, Any] = {"steps": list(map(_encode, trimmed)), "left": _encode(left)}
+    if any(triggers_of(step) for step in steps):
+        inserted = [replace(change, before=change.after, after=None) for change in left if change.before is None]
+        try:
+            cascade = await follow(replace(source, budget=Budget()), inserted, follows_hidden=True)
+        except TooManyRows:
+            raise Rejected(
+                "outcome_differs", "Triggers added too many rows for an undo, so nothing was written."
+            ) from None
+        document["dependents"] = [dependent_digest(change) for change in cascade.changes.values() if change.cause]
+        document["blocked_by"] = [link.child.root for link, _ in cascade.blockers]
+    return document
+
+
+def _trimmed(change: RowChange) -> RowChange:
+    key = change.table.key
+    if change.after is None:
+        return change
+    if change.before is None:
+        return replace(change, after=_part(change.after, key))
+    written = tuple(name for name in change.written if change.alters([name]))
+    names = (*key, *written)
+    return replace(change, before=_part(change.before, names), after=_part(change.after, names), written=written)
+
+
+def _part(row: Row, names: Iterable[str]) -> Row:
+    return {name: row[name] for name in names}
+
+
+async def _left(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> list[RowChange]:
+    net: dict[tuple[str, RowId], RowChange] = {}
+    for step in steps:
+        earlier = [
+            net.pop((each.table.root, pick(each.before, each.table.key)), None) if each.before else None
+            for each in step
+        ]
+        for change in step:
+            if change.before is not None:
+                key = _part(change.before, change.table.key)
+                net[change.table.root, tuple(key.values())] = RowChange(change.table, tuple(key.values()), key, None)
+        for change, prior in zip(step, earlier, strict=True):
+            if change.after is not None:
+                row_id = pick(change.after, change.table.key)
+                written = tuple(dict.fromkeys((*(prior.written if prior else ()), *change.written)))
+                is_new = change.before is None or (prior is not None and prior.before is None)
+                net[change.table.root, row_id] = RowChange(
+                    change.table, row_id, None if is_new else {}, change.after, written
+                )
+    left = []
+    for table, changes in by_table(net.values()).items():
+        stored = await source.by_key(table, (change.after for change in changes if change.after))
+        for change in changes:
+            row = stored.get(change.id, change.after) if change.after else None
+            if row is not None and change.before is not None:
+                row = _part(row, (name for name in (*table.key, *change.written) if name in row))
+            left.append(replace(change, after=row))
+    return left
+
+
+def _encode(changes: Iterable[RowChange]) -> list[Any]:
+    return [
+        [table.schema, table.name, table.key, [[each.before, each.after, each.written, each.cause] for each in group]]
+        for table, group in by_table(changes).items()
+    ]
+
+
+async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
+    """Read the result of `save`. Raises Rejected if a table's key or columns have changed since."""
+    steps = [await _decode(source, step) for step in document["steps"]]
+    left = await _decode(source, document["left"])
+    dependents = frozenset(document.get("dependents", ()))
+    effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
+    return Saved(steps, left, dependents, frozenset(document.get("blocked_by", ())), effects)
+
+
+async def _decode(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:
+    changes = []
+    for schema, name, key, rows in groups:
+        table = await source.table((schema, name))
+        for before, after, written, cause in rows:
+            _require_same_shape(table, tuple(key), {*(before or ()), *(after or ())})
+            changes.append(RowChange(table, pick(before or after, key), before, after, tuple(written), cause))
+    return changes
+
+
+def _require_same_shape(table: Table, key: tuple[str, ...], columns: set[str]) -> None:
+    if table.key != key or not columns <= table.columns.keys():
+        raise Rejected(CHANGED_SINCE, f"The key or the columns of {table.label} were changed after this command.")
+    if "select" not in table.rights:
+        raise Rejected("permission_denied", f"Remit's writer can no longer read {table.label}.")

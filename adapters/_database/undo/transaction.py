@@ -1,0 +1,149 @@
+"""Previews and runs the undo of a write. Both run as the writer, which alone can read the marker."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, Final
+
+from adapters._database.connection.client import Database
+from adapters._database.connection.session import Session
+from adapters._database.markers import Marker, Record, claimed
+from adapters._database.preview.forecast import timeout_s
+from adapters._database.preview.masked_values import page_salt
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, list_changes
+from adapters._database.rows import display
+from adapters._database.rows.changes import CHANGED_SINCE, Overlay, triggers_of
+from adapters._database.rows.hidden_errors import without_hidden_values
+from adapters._database.rows.source import RowSource, open_catalog
+from adapters._database.side_effects import attribution, leftovers, report
+from adapters._database.side_effects.attribution import Attribution
+from adapters._database.side_effects.counters import RowCounter
+from adapters._database.side_effects.model import Counts
+from adapters._database.side_effects.observer import Observer
+from adapters._database.undo.restoring import restore
+from adapters._database.undo.reversal import plan_reversal
+from adapters._database.undo.saved_rows import Saved, load
+from remit import Call, ChangeList, Preview, Rejected, Result
+
+_ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
+
+
+async def preview(call: Call[Any, Database]) -> Preview:
+    """Return the changes that restore the rows. Raises Rejected if someone has changed them."""
+    catalog = await open_catalog(call.client)
+    overlay = call.planned.get("undone", Overlay()).copy()
+    planned_steps = call.planned.get("steps", ())
+    async with call.client.writing(timeout_s(call.client)) as session:
+        original = _original_marker(session, call)
+        if (await _require_record(original)).is_undone:
+            return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=display.facts((), (), 0))
+        source = RowSource(session, catalog, overlay, sees_hidden=True)
+        saved = await _load(source, original)
+        reversal = await plan_reversal(source, saved, Attribution(original, planned_steps))
+        salt = await page_salt(session, reversal.changes)
+    effects = saved.side_effects or ()
+    call.planned["undone"] = overlay
+    call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
+    changes = reversal.changes
+    triggers = triggers_of(changes)
+    labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
+    listed = list_changes([Part(list(each.changes.values())) for each in reversal.cascades], labels, is_proposal=False)
+    notes = (*display.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
+    return Preview(
+        replace(listed, is_complete=not triggers, notes=(*notes, *listed.notes)),
+        state=original.key + salt,  # the marker fixes the rows and their values
+        facts=display.facts(
+            {(change.table.label, change.action) for change in changes},
+            {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},
+            len(changes),
+        ),
+        is_provisional=reversal.is_provisional,
+    )
+
+
+async def apply(call: Call[Any, Database]) -> Result:
+    """Restore the rows in one transaction, once."""
+    catalog = await open_catalog(call.client)
+    async with claimed(call) as (marker, earlier):
+        if result := await _earlier_result(call, marker, earlier):
+            return result
+        original = _original_marker(marker.session, call)
+        record = await _require_record(original, locks=True)
+        if record.is_undone:
+            return Result(call.key, data={"rows": 0}, notice=_ALREADY_UNDONE)
+        document = await _restore(RowSource(marker.session, catalog, sees_hidden=True, locks=True), call, marker)
+        await original.mark_undone(record)
+        return await _with_secret(marker, call).commit(Record(document.pop("counts"), call.command_id), document)
+
+
+async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker) -> dict[str, Any]:
+    """Write the rows without committing, and return the document for the undo's marker."""
+    original = _original_marker(source.session, call)
+    saved = await _load(source, original)
+    known_steps = Attribution(original)
+    reversal = await plan_reversal(source, saved, known_steps)
+    source = replace(source, overlay=Overlay())
+    tables = {change.table for change in reversal.changes}
+    observer = await Observer.start(source, call.client, tables)
+    counter = await RowCounter.start(source)
+    with without_hidden_values(tables):
+        await restore(source, reversal.steps)
+    unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
+    if reached := await counter.unexplained(reversal.cascades, only={each.root for some in unseen for each in some}):
+        raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {reached[0]} that Remit cannot see.")
+    document: dict[str, Any] = {"counts": {"rows": len(reversal.changes)}}
+    effects = await observer.side_effects(reversal.own_changes, Counts())
+    if effects:
+        document["output"] = {"by_triggers": report.output(source.dialect, effects)}
+    if saved.side_effects is None:
+        return document | {"notice": f"Triggers also {report.summary(effects)}." if effects else ""}
+    await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
+    left = await leftovers.compare(source, saved.side_effects, effects)
+    await attribution.record(marker, attribution.steps_of(left.causes))
+    if left.rows:
+        document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
+    if fields := left.wrong_fields(source.dialect):
+        document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
+    return document | {"notice": left.notice}
+
+
+def _with_secret(marker: Marker, call: Call[Any, Database]) -> Marker:
+    """An undo's document is encrypted with the key of its write, so erasing that command makes both unreadable."""
+    assert call.original is not None
+    return replace(marker, secret=call.original.saved)
+
+
+async def lookup(call: Call[Any, Database]) -> Result | None:
+    """Return the result if this undo has committed. Claiming the marker waits for a commit that is under way."""
+    async with claimed(call) as (marker, earlier):
+        return await _earlier_result(call, marker, earlier)
+
+
+async def _earlier_result(call: Call[Any, Database], marker: Marker, earlier: Record | None) -> Result | None:
+    """Return the result of an earlier attempt. The marker may instead be that of a lost command's undo."""
+    if earlier is None or not earlier.belongs_to(call):
+        return None
+    original = await _original_marker(marker.session, call).record()
+    if original is not None and not original.is_undone:
+        return None
+    return await _with_secret(marker, call).result(earlier)
+
+
+def _original_marker(session: Session, call: Call[Any, Database]) -> Marker:
+    assert call.original is not None
+    return Marker(session, call.original.key, call.original.saved, call.undo_key)
+
+
+async def _require_record(original: Marker, *, locks: bool = False) -> Record:
+    record = await original.record(locks=locks)
+    if record is None:
+        raise Rejected("marker_missing", "The database has no marker of this write. It may have been restored since.")
+    return record
+
+
+async def _load(source: RowSource, original: Marker) -> Saved:
+    document = await original.document()
+    if document is None or "steps" not in document:
+        raise Rejected("rows_not_kept", "The database no longer has a readable copy of the earlier rows.")
+    return await load(source, document)

@@ -1,0 +1,1 @@
+"""Makes an approved change in one transaction with its marker."""

@@ -1,0 +1,209 @@
+"""The tool `propose_NAME_sql`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from adapters._database import markers
+from adapters._database.connection.client import Database
+from adapters._database.markers import Marker, Record
+from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast
+from adapters._database.preview.prediction import Mode
+from adapters._database.rows import display
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Overlay, RowChange
+from adapters._database.side_effects import learned, report
+from adapters._database.side_effects.model import Counts, encode
+from adapters._database.side_effects.observer import Observer
+from adapters._database.statement.clauses import Action
+from adapters._database.undo import saved_rows
+from adapters._database.undo import transaction as undo
+from adapters._database.undo.rehearsal import NotUndoable, require_undoable
+from adapters._database.write import commit, repeats
+from remit import Call, Preview, Rejected, Result, Undo, Write
+
+STATEMENTS_MAX: Final = 100
+SQL_CHARS_MAX: Final = 2_000_000
+_OUTPUT_ROWS_MAX: Final = 20
+_OUTPUT_CHARS_MAX: Final = 200
+_TIMEOUT_S: Final = 2 * TRANSACTION_S_MAX + 30
+"""The write has two transactions: the reader's forecast, and the writer's."""
+
+
+class SqlStatement(BaseModel):
+    """One statement."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX, description="One INSERT, UPDATE or DELETE.")
+    rows: int = Field(ge=0, lt=2**53, description="How many rows you expect it to change, not counting cascades.")
+
+
+class SqlWrite(BaseModel):
+    """Statements that run in order, in one transaction."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    title: str = Field(min_length=1, max_length=200, description="What the change is for, in a few words.")
+    statements: list[SqlStatement] = Field(min_length=1, max_length=STATEMENTS_MAX)
+
+
+class SqlFacts(BaseModel):
+    """What rules can test."""
+
+    tables: list[str]
+    statements: list[Action]
+    columns: list[str]
+    rows: int
+
+
+async def _preview(call: Call[SqlWrite, Database]) -> Preview:
+    earlier = call.planned.get("written", Overlay())
+    overlay = earlier.copy()
+    found = await forecast(call.client, call.args.statements, overlay, for_page=True)
+    call.planned["written"] = overlay
+    async with call.client.reading_markers() as session:
+        with_findings = await learned.with_findings(session, found)
+        lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
+    shown = replace(await describe(call.client, with_findings, earlier), state=found.state)
+    if lost is None or lost.command == call.command_id:
+        return shown
+    warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
+    return replace(shown, state=shown.state + lost.state_suffix, warning=warning)
+
+
+def _lost_command_warning(lost: Record) -> str:
+    outcome = "and were undone afterwards" if lost.is_undone else "and were not undone"
+    return (
+        f"The same statements already ran on {lost.written_at[:10]} {outcome}. The journal lacks that command, as "
+        "after a restore from a backup. Approving this one runs them again."
+    )
+
+
+async def _apply(call: Call[SqlWrite, Database]) -> Result:
+    """The approval holds only a digest, so the rows are predicted again and the write is compared with those."""
+    found: Forecast | Rejected
+    try:
+        found = await forecast(call.client, call.args.statements, Overlay())
+    except Rejected as error:
+        found = error
+    try:
+        async with markers.claimed(call) as (marker, earlier):
+            if earlier is None or not earlier.belongs_to(call):
+                return await _write(call, marker, _require_approved(call, found, earlier))
+            if not earlier.is_undone:  # an earlier attempt has changed the rows, so the forecast means nothing
+                return await marker.result(earlier)
+    except NotUndoable as error:
+        assert isinstance(found, Forecast)
+        await learned.remember(call.client, found, error.finding)
+        message = (
+            f"The approver was told that this can be undone, but {error.finding}. The change was rolled back. "
+            "Propose the same call again, and the approver will be asked with this warning."
+        )
+        raise Rejected("not_undoable", message) from None
+    raise Rejected(markers.ALREADY_UNDONE, markers.UNDONE_MESSAGE)
+
+
+def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected, lost: Record | None) -> Forecast:
+    """Return the forecast if it is the approved one. The marker of a lost command must have been shown too."""
+    if isinstance(found, Rejected):
+        raise found if found.code == "timeout" else Rejected(commit.CHANGED, found.message)
+    if found.state + (lost.state_suffix if lost else "") != call.approved:
+        raise Rejected(commit.CHANGED, "The rows were changed after the approval. Nothing was written.")
+    return found
+
+
+async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast) -> Result:
+    source = commit.writer_source(marker.session, found)
+    is_listed = all(effect.mode is Mode.LISTED for effect in found.effects)
+    observer = await Observer.start(source, call.client, _changed_tables(found), keeps_rows=is_listed)
+    steps = await commit.run(source, found)
+    listed = [change for step in steps for change in step]
+    unlisted = _unlisted_rows(found)
+    effects = await observer.side_effects(listed, unlisted)
+    document: dict[str, Any] = {}
+    if found.is_reversible and call.is_undoable:
+        document = await saved_rows.save(source, steps) | {"side_effects": encode(effects)}
+        await require_undoable(observer, marker, document, listed, unlisted, effects)
+    document |= {"output": _output(found, steps), "sets": repeats.digest(found)}
+    if effects:
+        document["output"]["by_triggers"] = report.output(found.dialect, effects)
+        document["notice"] = f"Triggers also {report.summary(effects)}."
+    return await marker.commit(Record(_summary(found), call.command_id), document)
+
+
+def _changed_tables(found: Forecast) -> set[Table]:
+    """Return the tables whose triggers the write or its undo can fire. Empty if the write fires none."""
+    if not found.triggers:
+        return set()
+    return {*found.triggers.values(), *(change.table for effect in found.effects for change in effect.changes)}
+
+
+def _unlisted_rows(found: Forecast) -> Counts:
+    """Return the changes that the page counted without listing them, and the repeated changes of listed rows."""
+    counts = Counts()
+    for effect in found.effects:
+        counts.update({(root, "update"): count for root, count in effect.cascade.repeats.items()})
+        if effect.mode is not Mode.LISTED:
+            counts[effect.table.root, effect.action] += effect.rows
+            counts[effect.table.root, "update"] += effect.rows if effect.updated else 0
+            counts.update({(table.root, action): count for (table, action), count in effect.counts.items()})
+    return counts
+
+
+def _summary(found: Forecast) -> dict[str, int]:
+    """Return the counts, which are all that the marker and the journal hold in the clear."""
+    counts: Counter[str] = Counter()
+    for effect in found.effects:
+        if effect.mode is Mode.LISTED:
+            counts.update(change.action for change in effect.changes)
+        else:
+            counts[effect.action] += effect.rows
+            for (_, action), count in effect.counts.items():
+                counts[action] += count
+    return {"inserted": counts["insert"], "updated": counts["update"], "deleted": counts["delete"]}
+
+
+def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, Any]:
+    """Tell the agent the stored values of the first rows, which include generated keys."""
+    rows = []
+    own = [change for step in steps for change in step if not change.cause]
+    for change in own[:_OUTPUT_ROWS_MAX]:
+        table = change.table
+        names = table.visible if change.before is None else (*table.visible_key, *change.written)
+        values = {
+            name: display.shown(found.dialect, table, name, change.row[name], _OUTPUT_CHARS_MAX)
+            for name in names
+            if name in change.row and name in table.visible
+        }
+        rows.append({"action": change.action, "table": table.label, "values": values})
+    return _summary(found) | {"first_rows": rows}
+
+
+SQL_WRITE: Final = Write(
+    "sql",
+    summary=(
+        "Change rows with INSERT, UPDATE and DELETE statements, which run in order in one transaction. Give each the "
+        "number of rows that you expect; another number is refused. The approver sees the rows before and after. "
+        "Put all the statements of one task in one call. A later statement can find a new row with a subquery."
+    ),
+    arguments=SqlWrite,
+    title=lambda args, _: args.title,
+    preview=_preview,
+    save=markers.new_secret,
+    apply=_apply,
+    lookup=markers.lookup,
+    undo=Undo(preview=undo.preview, apply=undo.apply, lookup=undo.lookup, timeout_s=_TIMEOUT_S, max_run_s=0),
+    timeout_s=_TIMEOUT_S,
+    max_run_s=0,
+    labels=("title",),
+    is_idempotent=lambda args: repeats.sets_constants(args.statements),
+    still_shows=repeats.still_shows,
+    facts=SqlFacts,
+    similar=("tables", "statements", "columns", "rows"),
+)
