@@ -1,4 +1,4 @@
-"""Derives the listener and token settings that `[connectors]` implies."""
+"""Derives the listener and token settings that `[team]` and `[connectors]` imply."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ Listener = TypeVar("Listener", HttpSection, TokenEndpointSection)
 
 def with_connectors(settings: Settings) -> Settings:
     """Enable the token endpoint, fill in unset public URLs, and replace the placeholder issuer and audience."""
+    settings = _with_team_url(settings)
     if not settings.connectors.enabled:
         return settings
     http, endpoint = settings.http, settings.token_endpoint.model_copy(update={"enabled": True})
@@ -22,6 +23,24 @@ def with_connectors(settings: Settings) -> Settings:
     claims = {name: url for name, url in urls.items() if url and ".remit.invalid/" in getattr(settings.gateway, name)}
     gateway = settings.gateway.model_copy(update=claims)
     return settings.model_copy(update={"http": http, "token_endpoint": endpoint, "gateway": gateway})
+
+
+def _with_team_url(settings: Settings) -> Settings:
+    """Put every public endpoint of a shared server at its one URL."""
+    if settings.team.url is None:
+        return settings
+    url = settings.team.url.removesuffix(":443")  # browsers and OAuth clients leave the default port out
+    mcp_url = url + settings.http.path
+    implied: dict[str, dict[str, object]] = {
+        "team": {"url": url},
+        "connectors": {"enabled": True, "public_url": url},
+        "console": {"enabled": True, "public_url": url},
+        "token_endpoint": {"public_url": url},
+        "http": {"public_url": mcp_url},
+        "gateway": {"issuer": url, "audience": mcp_url},
+    }
+    sections = {name: getattr(settings, name).model_copy(update=keys) for name, keys in implied.items()}
+    return settings.model_copy(update=sections)
 
 
 def _with_public_url(section: Listener, origin: str, path: str) -> Listener:

@@ -16,6 +16,7 @@ from adapters.transport.network import LOOPBACK, Proxy
 from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
+from server.configuration._team import TeamSection
 from server.configuration.listeners import (
     ConfigSection,
     ConnectorsSection,
@@ -739,6 +740,8 @@ class Settings(ConfigSection):
     """Signed checkpoints of the journal."""
     sandbox: SandboxSection = SandboxSection()
     """Local fake servers."""
+    team: TeamSection = TeamSection()
+    """A server that several people share."""
     http: HttpSection = HttpSection()
     """The MCP endpoint."""
     token_endpoint: TokenEndpointSection = TokenEndpointSection()

@@ -1,0 +1,29 @@
+"""The `[team]` section, which makes a server shared."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pydantic import Field
+
+from server.configuration.listeners import ConfigSection
+
+URL_PATTERN: Final = r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$"
+
+
+class TeamSection(ConfigSection):
+    """A server that several people share. `remit up --url` writes this section."""
+
+    url: str | None = Field(default=None, pattern=URL_PATTERN)
+    """HTTPS URL of the TLS proxy. It turns on sign-in and the console, and overrides the listeners' `public_url`."""
+    host: str = "127.0.0.1"
+    """Address on which `remit up` accepts the proxy's requests."""
+    port: int = Field(default=8780, ge=1, le=65_535)
+    """Port on which `remit up` accepts the proxy's requests."""
+    self_approval: tuple[str, ...] = ()
+    """Systems on which people may approve their own agents' changes."""
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether several people use this server."""
+        return self.url is not None
