@@ -75,6 +75,8 @@ def describe_reads(reads: Iterable[str]) -> str:
     """Describe read resources to a person."""
     posts = {DEFAULT_SCOPE: "published posts", UNPUBLISHED_SCOPE: "drafts and private posts"}
     posts[PARTS_SCOPE] = "templates, patterns, menus and terms (which it may also propose to edit)"
-    parts = (each.split("/") for each in reads)
-    named = (f"{posts.get(scope, scope) if name == 'publish' else name} on {place}" for name, place, scope in parts)
+    named = []
+    for name, place, scope in (each.split("/") for each in reads):
+        what = posts.get(scope, scope) if name == "publish" else name
+        named.append(what if place == "default" else f"{what} on {place}")
     return ", ".join(named) or "nothing"

@@ -33,7 +33,8 @@ def register(app: typer.Typer) -> None:
 def invite(
     name: Name,
     intent: Annotated[
-        list[str] | None, typer.Option(help="Limit approvals to this intent or SERVER.TOOL. Repeatable.")
+        list[str] | None,
+        typer.Option("--system", "--intent", help="Limit approvals to this system or SYSTEM.TOOL. Repeatable."),
     ] = None,
     site: Annotated[
         list[str] | None, typer.Option("--site", "--place", help="Limit approvals to this site or place. Repeatable.")
@@ -57,7 +58,7 @@ def invite(
     if not 0 < parse_duration_s(ttl) <= INVITATION_S_MAX:
         raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
     if add_device and (intent or site or role):
-        fix = "Leave out --role, --intent and --site."
+        fix = "Leave out --role, --system and --site."
         raise CommandFailed("usage", "--add-device keeps the operator's roles and limits.", fix, ExitCode.USAGE)
 
     async def run_invite(at: Installation) -> None:

@@ -24,9 +24,12 @@ def bypass_line(config: Config) -> str:
         return f"Remit runs as {isolation.account}, so the account {isolation.person} has only a token."
     found = (*_bypasses.check_bypasses(config), files._check_readable_credentials(config))
     codes = [symptom.code for symptom in found if symptom.code in _bypasses.WAYS]
+    by_tools = [code for code in codes if code in _bypasses.WITHOUT_SHELL]
+    if codes and not by_tools:
+        return "An agent with shell access can bypass Remit. Run `remit doctor`."
     direct = [symptom for symptom in found if symptom.code == "direct_entry"]
     advice = f" {direct[0].detail}. {direct[0].fix}" if direct else " `remit doctor` shows how to close each way."
-    return _bypasses.summarize(codes) + advice * bool(codes)
+    return _bypasses.summarize(by_tools) + advice * bool(codes)
 
 
 def moved_clients(config: Config) -> list[str]:

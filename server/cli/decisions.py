@@ -30,15 +30,16 @@ if TYPE_CHECKING:
     from server.admin.tokens import DecisionScope
     from server.installation import Installation
 
-decisions = new_command_group("Manage decisions, which set what an agent may propose.")
+decisions = new_command_group("Manage what agents may propose (also `remit access`).")
 
 DecisionArgument = Annotated[str, typer.Argument(help="Decision ID or prefix.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
     list[str] | None,
     typer.Option(
+        "--system",
         "--intent",
-        help="Intent to allow: publish, provision or a custom one. Repeatable. "
+        help="Wrapped system or intent to allow, such as shop or publish. Repeatable. "
         "Default: publish, or the only one configured.",
     ),
 ]

@@ -35,7 +35,7 @@ wrap --from .mcp.json github
 unwrap files
 sign-in tracker
 up --for claude-desktop --install
-up --new-decision --days 90
+up --new-access --days 90
 service install
 service install --isolated
 service status
@@ -168,7 +168,15 @@ _ALL_COMMANDS: Final = "all commands"
 _NEVER_CUT: Final = 1_000
 
 
-_ALIASES: Final = {"list": ("ls",), "view": ("show", "status"), "show": ("status",), "logs": ("journal",)}
+_ALIASES: Final = {
+    "list": ("ls",),
+    "view": ("show", "status"),
+    "show": ("status",),
+    "logs": ("journal",),
+    "access": ("decision",),
+    "problem": ("review",),
+    "approver": ("operator",),
+}
 
 
 class CommandGroup(TyperGroup):

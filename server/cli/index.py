@@ -18,7 +18,7 @@ SECTIONS: Final = {
         "init": CommandIndexEntry("setup", "Create a Remit home for your WordPress site or the sandbox."),
         "wrap": CommandIndexEntry("_wrap", "Put an MCP server, API, database or cluster behind Remit."),
         "unwrap": CommandIndexEntry("_unwrap", "Remove wrapped servers, and restore the clients' entries."),
-        "up": CommandIndexEntry("up", "Run the gateway, worker, console and token renewal."),
+        "up": CommandIndexEntry("up", "Start Remit and connect your agent to it."),
         "service": CommandIndexEntry("_service", "Start Remit automatically when you log in."),
         "serve": CommandIndexEntry("processes", "Run the MCP gateway and a worker."),
         "token": CommandIndexEntry("token", "Issue, inspect and revoke agent tokens."),
@@ -27,7 +27,7 @@ SECTIONS: Final = {
         "completion": CommandIndexEntry("completion", "Print a shell completion script."),
     },
     "Inspect": {
-        "ls": CommandIndexEntry("status", "List pending approvals, open reviews and recent commands."),
+        "ls": CommandIndexEntry("status", "List pending approvals, open problems and recent commands."),
         "status": CommandIndexEntry("status", "Show a command's state and steps."),
         "why": CommandIndexEntry("status", "Explain a command's state and what to do next."),
         "watch": CommandIndexEntry("watch", "Follow a command until it ends or needs an operator."),
@@ -56,7 +56,7 @@ SECTIONS: Final = {
     },
     "Manage access": {
         "operator": CommandIndexEntry("_operator", "Invite, list and remove the people who approve."),
-        "decision": CommandIndexEntry("decisions", "Manage decisions, which set what an agent may propose."),
+        "decision": CommandIndexEntry("decisions", "Manage what agents may propose (also `remit access`)."),
         "rule": CommandIndexEntry("rule", "Manage rules that approve within limits."),
         "reauthorize": CommandIndexEntry("revoke", "Renew a command's expired authorization."),
         "revoke": CommandIndexEntry("revoke", "Revoke a token, decision, agent, client, key or tenant."),
@@ -98,9 +98,9 @@ SECTIONS: Final = {
     },
 }
 _EVERYDAY: Final = {
-    "Get started": ("demo", "init", "wrap", "up", "service", "login"),
-    "Approve and follow": ("ls", "approve", "status", "operator"),
-    "If something goes wrong": ("freeze", "doctor"),
+    "Get started": ("wrap", "up", "login", "demo", "init"),
+    "Approve": ("ls", "approve", "reject", "operator"),
+    "If something goes wrong": ("undo", "freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""
 RENAMED: Final = {"plan": "preview", "inbox": "reports"}

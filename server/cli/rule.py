@@ -58,7 +58,9 @@ def register(app: typer.Typer) -> None:
 @rules.command("add")
 def add(
     name: Annotated[str, typer.Argument(help="Name shown in the journal and in status.")],
-    intent: Annotated[str, typer.Option("--intent", help="The intent, SERVER, SERVER.TOOL or SERVER.PATTERN.")],
+    intent: Annotated[
+        str, typer.Option("--system", "--intent", help="SYSTEM, SYSTEM.TOOL, SYSTEM.PATTERN or an intent.")
+    ],
     amount: Annotated[
         str | None, typer.Option("--amount", metavar="FIELD", help="The argument that --each and --total limit.")
     ] = None,

@@ -138,7 +138,7 @@ def list_commands(
         ),
     ] = None,
 ) -> None:
-    """List pending approvals, open reviews and recent commands."""
+    """List pending approvals, open problems and recent commands."""
     if articles and (agent is not None or state):
         raise CommandFailed(
             "usage", "--articles cannot be combined with --agent or --state.", "Remove one of them.", ExitCode.USAGE

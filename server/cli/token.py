@@ -66,6 +66,7 @@ tokens = new_command_group("Issue, inspect and revoke agent tokens.")
 DecisionOption = Annotated[
     str | None,
     typer.Option(
+        "--access",
         "--decision",
         help=(
             "Issue under an existing decision (an operator's signed permission for an agent) instead of a"

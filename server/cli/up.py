@@ -72,9 +72,12 @@ def up(
     agent: AgentOption = AGENT_DEFAULT,
     decision: DecisionOption = None,
     new_decision: Annotated[
-        bool, typer.Option("--new-decision", help="Grant the agent access again, to everything now configured.")
+        bool,
+        typer.Option(
+            "--new-access", "--new-decision", help="Grant the agent access again, to everything now configured."
+        ),
     ] = False,
-    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until a new decision expires.")] = 30,
+    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until new access expires.")] = 30,
     ttl: TtlOption = None,
     allow_rules: AllowRulesOption = False,
     verbose: Annotated[bool, typer.Option("--verbose", help="Show the full logs of all processes.")] = False,
@@ -85,11 +88,11 @@ def up(
     read_drafts: ReadDraftsOption = False,
     no_rules: NoRulesOption = False,
 ) -> None:
-    """Run the gateway, worker, console and token renewal.
+    """Start Remit and connect your agent to it.
 
-    The first run opens a decision that lets the agent propose to everything that is configured. Its token is renewed
-    until that decision ends. While Remit is running, use --for, --decision or --new-decision from another terminal.
-    Servers that were wrapped since then are added to the decision, and loaded.
+    Runs the gateway, a worker and the console. The first run gives the agent access to everything that is configured,
+    and its token is renewed until that access ends. While Remit is running, use --for, --access or --new-access from
+    another terminal. Systems that were wrapped since then are added to the agent's access, and loaded.
     """
     from server.admin._read_grants import read_scopes
     from server.admin.tokens import DecisionScope, issuer_of
@@ -139,7 +142,7 @@ def up(
 
 def _check_decision_options(decision: str | None, *, new: bool) -> None:
     if decision and new:
-        raise CommandFailed("usage", "--decision and --new-decision cannot be combined.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed("usage", "--access and --new-access cannot be combined.", "Remove one.", ExitCode.USAGE)
 
 
 def _record_start(config: Config, lock: IO[str], agent: str, options: list[str]) -> None:
@@ -226,7 +229,7 @@ class UpSession:
             )
             raise CommandFailed("already_running", message, fix)
         await self.renewal.choose_decision(decision, new=new, days=days)
-        changed = ["The running `remit up` now uses the new decision."] if decision or new else []
+        changed = ["The running `remit up` now uses the new access."] if decision or new else []
         if restarts:
             await restarts.request()
             changed.append("The running `remit up` has loaded the changed tools. Restart your MCP client to see them.")
@@ -303,13 +306,13 @@ class UpSession:
         rows["Agent"] = f"{renewal.agent} has no access. {renewal.problem}"
         if decision is not None:
             places = {resource.split("/")[1] for each in decision.permissions for resource in each.resources}
-            rows["Agent"] = f"{renewal.agent}, until {format_timestamp(decision.valid_until_s * 1000)} ({decision.dec})"
+            rows["Agent"] = f"{renewal.agent}, until {format_timestamp(decision.valid_until_s * 1000)}"
             granted = {str(each.intent) for each in decision.permissions}
             intents = [name for name in settings.intent if name not in granted]
             known = {place for name in settings.grants() if name not in intents for place in settings.places(name)}
             if missing := [*intents, *sorted(known - places)]:
                 rows["Not granted"] = self._add_home_option_to_advice(
-                    f"{', '.join(missing)}. Run `{self._up_command} --new-decision` to add."
+                    f"{', '.join(missing)}. Run `{self._up_command} --new-access` to add."
                 )
             if reads := self._describe_reads(decision):
                 rows["May read"] = reads
@@ -332,7 +335,7 @@ class UpSession:
         if not offered:
             return ""
         reads = [each for each in decision.reads if each.partition("/")[0] in self.at.config.settings.grants()]
-        advice = f" Run `{self._up_command} --new-decision` to allow reads." * (not set(offered) <= set(decision.reads))
+        advice = f" Run `{self._up_command} --new-access` to allow reads." * (not set(offered) <= set(decision.reads))
         return self._add_home_option_to_advice(f"{describe_reads(reads)}.{advice}")
 
     async def _login_link_text(self) -> str:

@@ -41,7 +41,7 @@ WAYS: Final = {
     "account_has_root": "your account's access to root",
 }
 """The codes of the symptoms that are a way around Remit."""
-_WITHOUT_SHELL: Final = ("direct_entry", "unwrapped_server", "server_sees_home")
+WITHOUT_SHELL: Final = ("direct_entry", "unwrapped_server", "server_sees_home")
 _ROOT_GROUPS: Final = frozenset({"docker", "lxd", "incus-admin", "libvirt", "disk"})
 _SUDO_TIMEOUT_S: Final = 10
 PROJECTS_MAX: Final = 500
@@ -55,7 +55,7 @@ def summarize(codes: Sequence[str]) -> str:
     ways = [text for code, text in WAYS.items() if code in codes]
     if not ways:
         return "No way around Remit was found."
-    by_tools = [WAYS[code] for code in _WITHOUT_SHELL if code in codes]
+    by_tools = [WAYS[code] for code in WITHOUT_SHELL if code in codes]
     by_shell = [text for text in ways if text not in by_tools]
     if not by_tools:
         return f"An agent with a shell can get around Remit through {_join(by_shell)}."

@@ -33,6 +33,14 @@ def test_the_default_help_lists_a_dozen_commands_and_points_to_the_rest(capsys):
     shown = capsys.readouterr().out
     assert sum(f"\n  {name}  " in shown for name in VERBS) == 12
     assert "remit help --all" in shown
+    places = [shown.index(f"\n  {name}  ") for name in ("wrap", "up", "demo", "init", "reject", "undo")]
+    assert places == sorted(places)
+
+
+@pytest.mark.parametrize(("alias", "name"), [("access", "decision"), ("problem", "review"), ("approver", "operator")])
+def test_a_plain_name_runs_the_same_command(alias, name, capsys):
+    assert run([alias, "ls", "--help"]) == 0
+    assert f"remit {name} ls" in capsys.readouterr().out
 
 
 @pytest.mark.behaviour("people.help")

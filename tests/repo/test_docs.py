@@ -12,6 +12,7 @@ import typer.main
 
 from execution.core.transitions import state_diagram
 from execution.simulation.monitors.witness import Invariant
+from server.cli.help_text import CommandGroup
 from server.cli.main import app
 from server.configuration.loader import parse_settings
 from tests.repo.tree import ROOT, documents, text
@@ -37,6 +38,7 @@ def unknown_words(command, line):
         return []
     words = re.sub(r'"[^"]*"', "VALUE", line).split()
     while words and hasattr(command, "commands") and re.fullmatch("[a-z][a-z-]*", words[0]):
+        words[0] = CommandGroup.resolve_command_alias(command, words[0])
         if words[0] not in command.commands:
             return words[:1]
         command = command.commands[words.pop(0)]
