@@ -67,9 +67,17 @@ def read_bytes(path: Path, *, bytes_max: int) -> bytes:
         return read_stream(file, path, bytes_max=bytes_max)
 
 
-def read_text(path: Path, *, bytes_max: int) -> str:
-    """Read a text file that must not be blank. Raises FileError or OSError."""
-    return decode(read_bytes(path, bytes_max=bytes_max), path)
+def read_text(path: Path, *, bytes_max: int, allow_blank: bool = False) -> str:
+    """Read a text file as editors save it, and return it with LF line endings and no byte order mark.
+
+    Raises:
+        FileError: The file is larger than `bytes_max`, is not text, or is blank without `allow_blank`.
+        OSError: The file cannot be read.
+    """
+    raw = read_bytes(path, bytes_max=bytes_max)
+    if allow_blank and not raw.strip():
+        return ""
+    return decode(raw, path)
 
 
 def encoding_of(raw: bytes) -> str:

@@ -12,6 +12,7 @@ Example::
 
 Start with `Intent` and `Step`, and test with `remit.testing.Harness`. `Prepared`, `Bounds` and the outcome types are
 for adapters that manage their own connections. A `Connector` gives a whole system reads, previews and undo.
+It can send its requests with `HttpSystem`, read files with `read_text`, and hide secrets with `mask_credentials`.
 Names load on first use, because every Remit process imports this file.
 """
 
@@ -21,8 +22,13 @@ from typing import TYPE_CHECKING
 import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 
 if TYPE_CHECKING:
+    from _remit._files import FileError, read_text
+    from adapters.transport.http import HttpSystem
+    from adapters.transport.network import NetworkSettings, Proxy
+    from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
     from execution.api._compare import compare
     from execution.api._connector import Call, Connector, Done, Fact, Preview, Read, Undo, Write
+    from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
     from execution.api.model import (
         Check,
         Compensation,
@@ -61,6 +67,7 @@ if TYPE_CHECKING:
     from execution.core.retry import RetryPolicy
 
 __all__ = [
+    "CREDENTIAL_MASK",
     "Absent",
     "Bounds",
     "Call",
@@ -79,21 +86,27 @@ __all__ = [
     "Fact",
     "Failed",
     "FailureClass",
+    "FileError",
     "Foreign",
+    "HttpSystem",
     "InProgress",
     "Intent",
     "Landed",
     "Lost",
+    "NetworkSettings",
+    "NoReply",
     "Pending",
     "Prepared",
     "Present",
     "Preview",
+    "Proxy",
     "Read",
     "Readiness",
     "ReadinessState",
     "Receipt",
     "Refused",
     "Rejected",
+    "Reply",
     "Result",
     "RetryPolicy",
     "Saga",
@@ -103,9 +116,13 @@ __all__ = [
     "Unavailable",
     "Undo",
     "Unprepared",
+    "UnreadableResponse",
     "Unsent",
     "Write",
     "compare",
+    "mask_credentials",
+    "parse_object",
+    "read_text",
 ]
 _MODULES = (
     "execution.api.model",
@@ -117,6 +134,11 @@ _MODULES = (
     "execution.api._connector",
     "execution.core._changes",
     "execution.core._readiness",
+    "execution.api._credentials",
+    "_remit._files",
+    "adapters.transport.responses",
+    "adapters.transport.network",
+    "adapters.transport.http",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -14,8 +14,7 @@ from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
 from adapters._kubernetes.ownership_check import find_conflicts
 from adapters._kubernetes.readiness import read_readiness
 from adapters._kubernetes.settings import Settings, target
-from execution.api._connector import Connector, Read, Undo, Write
-from execution.api.model import Rejected
+from remit import Connector, Read, Rejected, Undo, Write
 
 _EVERY_WRITE: Final[dict[str, Any]] = {
     "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions(), readiness=read_readiness),

@@ -14,7 +14,7 @@ from adapters._kubernetes._kinds import NAMESPACE, Address, Kind, api_path, disc
 from adapters._kubernetes._refusals import NO_ROUTE, confirms_absence, refusal
 from adapters._kubernetes.client import KubeClient, Response
 from adapters._kubernetes.settings import ALL_NAMESPACES, Settings
-from execution.api.model import Rejected, Unavailable
+from remit import Rejected, Unavailable
 
 PARALLEL_READS_MAX: Final = 6
 _T = TypeVar("_T")

@@ -13,7 +13,7 @@ from adapters._kubernetes._content import SERVER_METADATA
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes._yaml import checked_copy, read_documents
 from adapters._kubernetes.startups import WaitReadySeconds
-from execution.api.model import Rejected
+from remit import Rejected
 
 KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
 NAMESPACE_HELP: Final = "Omit it for the default namespace, or if the kind has none."

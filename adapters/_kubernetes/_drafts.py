@@ -14,9 +14,7 @@ from adapters._kubernetes._fields import ALLOCATED, Difference, Object, differen
 from adapters._kubernetes._kinds import DEFINITION, Address, Kind, defined_kinds
 from adapters._kubernetes._requests import MANAGER, Request
 from adapters._kubernetes.edits import comparable, without_replicas
-from execution.api._connector import Call
-from execution.api.model import Rejected
-from execution.core._changes import ChangeAction
+from remit import Call, ChangeAction, Rejected
 
 KubeCall = Call[Any, Api]
 RESTORED_BY: Final = f"{MANAGER}-undo-"

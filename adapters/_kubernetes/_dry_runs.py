@@ -13,8 +13,7 @@ from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._refusals import refusal, server_warnings
 from adapters._kubernetes._requests import Request, Verb, replacement
 from adapters._kubernetes.client import Response
-from execution.api.model import Rejected
-from execution.core._changes import ChangeAction
+from remit import ChangeAction, Rejected
 
 WARNINGS_MAX: Final = 5
 UNCHECKED: Final = "The cluster can check this fully only after the plan's earlier calls, and may add default values."

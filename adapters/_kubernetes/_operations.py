@@ -26,8 +26,7 @@ from adapters._kubernetes.handover_requests import as_single_request, hand_over
 from adapters._kubernetes.managed_fields import entries_of
 from adapters._kubernetes.omitted_fields import staying_fields
 from adapters._kubernetes.startups import startup_of
-from execution.api._connector import Preview
-from execution.api.model import Rejected, Result, Unavailable
+from remit import Preview, Rejected, Result, Unavailable
 
 TRIES_MAX: Final = 8
 POLL_S: Final = 0.25

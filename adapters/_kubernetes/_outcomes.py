@@ -12,8 +12,7 @@ from adapters._kubernetes._requests import MANAGER
 from adapters._kubernetes._rollouts import rollout_state
 from adapters._kubernetes._secrets import holds_values
 from adapters._kubernetes.edits import comparable, is_autoscaled, state_digests, without_replicas
-from execution.api.model import Conflict, Result
-from execution.core._changes import ChangeAction
+from remit import ChangeAction, Conflict, Result
 
 DIFFERING_FIELDS_MAX: Final = 10
 

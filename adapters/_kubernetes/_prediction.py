@@ -13,7 +13,7 @@ from typing import Any
 from adapters._kubernetes._fields import ITEM_KEYS, Object, dig, matches
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes.managed_fields import find_member
-from execution.api.model import Rejected
+from remit import Rejected
 
 
 def predict(current: Object, request: Request) -> Object:

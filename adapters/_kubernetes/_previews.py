@@ -31,8 +31,7 @@ from adapters._kubernetes.list_items import ItemDiff
 from adapters._kubernetes.managed_objects import Managed, managed_objects, nested_deletions
 from adapters._kubernetes.traffic import traffic_after
 from adapters._kubernetes.undo_rights import why_undo_is_refused
-from execution.api._connector import Fact, Preview
-from execution.core._changes import Change, ChangeAction, ChangeList
+from remit import Change, ChangeAction, ChangeList, Fact, Preview
 
 NAMES_PER_KIND_MAX: Final = 10
 UNLISTED_KINDS_MAX: Final = 8

@@ -21,7 +21,7 @@ from adapters._kubernetes.dropped_fields import with_dropped_fields
 from adapters._kubernetes.manifest_requests import creation_request, update_requests
 from adapters._kubernetes.passwords import check_masked_write
 from adapters._kubernetes.revisions import revision_to_restore
-from execution.api.model import Rejected
+from remit import Rejected
 
 DELETION_WAIT_S: Final = 60.0
 _NAME_PREFIX_CHARS_MAX: Final = 55

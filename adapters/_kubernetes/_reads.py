@@ -22,7 +22,7 @@ from adapters._kubernetes.events import newest_events
 from adapters._kubernetes.passwords import mask_value
 from adapters._kubernetes.revisions import revision_history
 from adapters._kubernetes.settings import ALL_NAMESPACES
-from execution.api.model import Rejected
+from remit import Rejected
 
 RESULT_BYTES_MAX: Final = 48_000
 TEXT_CHARS_KEPT: Final = 1_000

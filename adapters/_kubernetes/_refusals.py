@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes.client import Response
-from execution.api.model import Rejected, Unavailable
+from remit import Rejected, Unavailable
 
 _CODES: Final = {403: "forbidden", 404: "not_found", 409: "conflict", 410: "expired", 413: "too_large"}
 NO_ROUTE: Final = "The response was HTTP 404, but not from the Kubernetes API. A gateway may be unable to reach it."

@@ -10,7 +10,7 @@ import base64
 from typing import Any, Final
 
 from adapters._kubernetes._fields import Object, dig
-from execution.api.model import Rejected
+from remit import Rejected
 
 HIDDEN: Final = "(hidden)"
 NEW_VALUE: Final = "(hidden, set by this call)"

@@ -8,7 +8,7 @@ from adapters._kubernetes._api import default_namespace
 from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, PatchArguments
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes.settings import Settings
-from execution.api.model import Rejected
+from remit import Rejected
 
 _NAMESPACED: Final = """
     ConfigMap/cm CronJob/cj DaemonSet/ds Deployment/deploy HorizontalPodAutoscaler/hpa Ingress/ing Job

@@ -14,7 +14,7 @@ from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._operations import original_address
 from adapters._kubernetes._requests import Request, Verb, replacement
 from adapters._kubernetes.edits import comparable, controller_annotations, is_autoscaled, without_replicas
-from execution.api.model import Rejected
+from remit import Rejected
 
 CHANGED_SINCE: Final = "changed_since"
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import yaml
 
-from execution.api.model import Rejected
+from remit import Rejected
 
 TEXT_BYTES_MAX: Final = 1024 * 1024
 EXPANDED_CHARS_MAX: Final = 2 * TEXT_BYTES_MAX

@@ -14,12 +14,7 @@ from urllib.parse import urlencode
 from adapters._kubernetes.client_credentials import Credentials
 from adapters._kubernetes.passwords import mask_error
 from adapters._kubernetes.settings import Settings, trust_certificates
-from adapters.transport.http import HttpSystem
-from adapters.transport.network import DIRECT, NetworkSettings, Proxy
-from adapters.transport.responses import NoReply, Reply
-from execution.api.model import Rejected, Unavailable
-from execution.core.outcomes import Refused, Unsent
-from execution.core.quiescence import Bounds
+from remit import Bounds, HttpSystem, NetworkSettings, NoReply, Proxy, Refused, Rejected, Reply, Unavailable, Unsent
 
 Response = Reply
 RESPONSE_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -139,7 +134,7 @@ def connect(settings: Settings) -> KubeClient:
 
 def _http_system(settings: Settings, certificate: str, proxy: str) -> HttpSystem:
     try:
-        network = NetworkSettings(proxy=Proxy.parse(proxy), no_proxy=()) if proxy else DIRECT
+        network = NetworkSettings(proxy=Proxy.parse(proxy), no_proxy=()) if proxy else NetworkSettings()
     except ValueError as error:
         raise Unavailable(message=f"Cannot reach {settings.server}: {error}.") from None
     return HttpSystem(

@@ -9,8 +9,7 @@ from typing import Any, Final
 
 from adapters._kubernetes.client import KubeClient
 from adapters._kubernetes.settings import ALL_NAMESPACES
-from adapters.transport.responses import UnreadableResponse, parse_object
-from execution.api.model import Rejected
+from remit import Rejected, UnreadableResponse, parse_object
 
 SAMPLE_KINDS: Final = {
     "Deployments": {"group": "apps", "resource": "deployments"},

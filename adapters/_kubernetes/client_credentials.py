@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from adapters._kubernetes.settings import Settings
-from execution.api.model import Unavailable
+from remit import Unavailable
 
 PLUGIN_VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
 PLUGIN_S: Final = 45.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from adapters._kubernetes._drafts import KubeCall, starting_point
 from adapters._kubernetes._fields import Object, dig
-from execution.api.model import Rejected
+from remit import Rejected
 
 
 async def job_from_cron_job(call: KubeCall, job: Object) -> tuple[Object, tuple[str, ...]]:

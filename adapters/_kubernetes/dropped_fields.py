@@ -17,8 +17,7 @@ from adapters._kubernetes._drafts import Draft
 from adapters._kubernetes._fields import ITEM_KEYS, Object, Overlap, carry_over, child_path, differences, dig
 from adapters._kubernetes._prediction import predict
 from adapters._kubernetes._requests import Request, Verb
-from execution.api.model import Rejected, Result
-from execution.core._changes import ChangeAction
+from remit import ChangeAction, Rejected, Result
 
 PATHS_MAX: Final = 5
 _IDENTIFYING: Final = ("name", "generateName", "namespace", "uid", "resourceVersion", "creationTimestamp")

@@ -16,7 +16,7 @@ from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes.client import OutcomeUnknown
 from adapters._kubernetes.handover import Handover
 from adapters._kubernetes.managed_fields import APPLY, Owner, Path, entries_of, manifest_of, owned_paths, value_at
-from execution.api.model import Unavailable
+from remit import Unavailable
 
 TRIES_MAX: Final = 15
 _PAUSE_S: Final = 0.05

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import yaml
 
-from _remit import _files
+from remit import FileError, read_text
 
 FILE_BYTES_MAX: Final = 16 * 1024 * 1024
 _SECTIONS: Final = ("cluster", "user", "context")
@@ -115,8 +115,7 @@ def server_of(context: KubeContext) -> str:
 
 
 def _parse(file: Path) -> Any:
-    raw = _files.read_bytes(file, bytes_max=FILE_BYTES_MAX)
-    text = _files.decode(raw, file) if raw.strip() else ""  # kubectl accepts an empty file
+    text = read_text(file, bytes_max=FILE_BYTES_MAX, allow_blank=True)  # kubectl accepts an empty file
     try:
         return json.loads(text)  # JSON may be indented with tabs, which YAML forbids
     except ValueError:
@@ -130,13 +129,13 @@ def _self_contained(original: dict[str, Any], folder: Path) -> dict[str, Any]:
         if f"{key}-data" in entry:
             entry[f"{key}-data"] = "".join(entry[f"{key}-data"].split())
         elif path:
-            pem = _files.read_text(folder / path, bytes_max=FILE_BYTES_MAX)
+            pem = read_text(folder / path, bytes_max=FILE_BYTES_MAX)
             entry[f"{key}-data"] = base64.b64encode(pem.encode()).decode()
     if "tokenFile" in entry:
         token_file = folder / entry["tokenFile"]
         entry["tokenFile"] = str(token_file)
         if token_file.exists() or "token" not in entry:
-            entry["token"] = _files.read_text(token_file, bytes_max=FILE_BYTES_MAX).strip()
+            entry["token"] = read_text(token_file, bytes_max=FILE_BYTES_MAX).strip()
     if "exec" in entry:
         plugin = entry["exec"]
         command = plugin["command"]
@@ -153,7 +152,7 @@ def _self_contained(original: dict[str, Any], folder: Path) -> dict[str, Any]:
 def _explain_errors(file: Path) -> Iterator[None]:
     try:
         yield
-    except _files.FileError as error:
+    except FileError as error:
         raise KubeconfigError(f"{error}.", error.fix) from None
     except OSError as error:
         raise KubeconfigError(f"Cannot read {error.filename or file}: {error.strerror}.") from None

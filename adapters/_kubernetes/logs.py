@@ -16,7 +16,7 @@ from adapters._kubernetes._kinds import Kind
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import Response
 from adapters._kubernetes.passwords import mask_text
-from execution.api.model import Rejected
+from remit import Rejected
 
 LOG_BYTES_MAX: Final = 48_000
 SEARCHED_LINES: Final = (50_000, 10_000, 2_000)

@@ -10,7 +10,7 @@ from adapters._kubernetes._drafts import Draft
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, is_built_in_group
 from adapters._kubernetes.actions import ARGO_APPLICATION
-from execution.core._changes import Change, ChangeAction
+from remit import Change, ChangeAction
 
 _ARGO_FINALIZER: Final = "resources-finalizer.argocd.argoproj.io"
 _HELM_RELEASE: Final = "HelmRelease.helm.toolkit.fluxcd.io"

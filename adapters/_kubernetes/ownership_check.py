@@ -18,7 +18,7 @@ from adapters._kubernetes.deployers import is_applied_by_others, is_remit
 from adapters._kubernetes.handover import UNUSED_FIELD
 from adapters._kubernetes.managed_fields import Owner, entries_of, owned_paths, path_text, with_paths
 from adapters._kubernetes.settings import ALL_NAMESPACES
-from execution.api.model import Rejected
+from remit import Rejected
 
 CODE: Final = "fields_owned_by_remit"
 OBJECTS_MAX: Final = 50

@@ -9,8 +9,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from adapters._kubernetes._secrets import HIDDEN
-from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
-from execution.api.model import Rejected
+from remit import CREDENTIAL_MASK, Rejected, mask_credentials
 
 _PASSWORD_NAME: Final = re.compile(
     r"(password|passwd|passphrase|pwd|[a-z0-9]_(pass|pw)|(require|root|db)pass|masterauth|secret|token|credentials?"

@@ -23,8 +23,7 @@ from adapters._kubernetes.actions import started_action
 from adapters._kubernetes.passwords import mask_text
 from adapters._kubernetes.pod_obstacles import Cause, Obstacle, clearest, condition, is_ready, pod_obstacles
 from adapters._kubernetes.startups import runs_to_completion, starts_pods
-from execution.core._changes import ChangeAction
-from execution.core._readiness import Readiness, ReadinessState
+from remit import ChangeAction, Readiness, ReadinessState
 
 STUCK_S: Final = 60.0
 """Unless the agent set a time, a plan gives up on an obstacle that has lasted this long."""

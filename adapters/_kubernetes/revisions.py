@@ -9,7 +9,7 @@ from typing import Final
 from adapters._kubernetes._api import Api
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import Address
-from execution.api.model import Rejected
+from remit import Rejected
 
 LISTED_MAX: Final = 10
 _NUMBER: Final = "deployment.kubernetes.io/revision"

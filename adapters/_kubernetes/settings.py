@@ -9,10 +9,7 @@ from typing import Final
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
-from adapters.transport.http import HttpSystem
-from execution.api.model import Secret
-from execution.core._readiness import WAIT_MAX_S
-from execution.core.quiescence import Bounds
+from remit import Bounds, HttpSystem, Secret, Startup
 
 ALL_NAMESPACES: Final = "*"
 NEW_WAIT_READY_S: Final = 300
@@ -51,7 +48,7 @@ class Settings(BaseModel):
     insecure_skip_tls_verify: bool = False
     proxy: Secret | None = None
     mask_credentials: bool = False
-    wait_ready_s: int = Field(0, ge=0, le=WAIT_MAX_S)
+    wait_ready_s: int = Field(0, ge=0, le=Startup.WAIT_MAX_S)
 
     @field_validator("server")
     @classmethod

@@ -10,13 +10,13 @@ from pydantic import Field
 from adapters._kubernetes._drafts import Draft, KubeCall
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._rollouts import WORKLOADS
-from execution.core._readiness import WAIT_MAX_S, Startup
+from remit import Startup
 
 _WAIT_HELP: Final = (
     "How long a plan, or a manifest of several objects, waits for the pods to be ready before it rolls back. "
     "0: do not wait. A Job is awaited only if you set this."
 )
-WaitReadySeconds = Annotated[int | None, Field(ge=0, le=WAIT_MAX_S, description=_WAIT_HELP)]
+WaitReadySeconds = Annotated[int | None, Field(ge=0, le=Startup.WAIT_MAX_S, description=_WAIT_HELP)]
 _WATCHED_FIELDS: Final = {
     **dict.fromkeys(WORKLOADS, ("template", "replicas", "paused", "updateStrategy")),
     "Job": ("suspend",),

@@ -12,8 +12,7 @@ from adapters._kubernetes._fields import Object, differences, dig
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes.client import Response
-from execution.api.model import Unavailable
-from execution.core._changes import ChangeAction
+from remit import ChangeAction, Unavailable
 
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 _LOCKED_OUT: Final = "Remit's own account gets its rights from it, and may be unable to restore it."

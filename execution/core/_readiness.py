@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from execution.core._attachments import full_receipt
 from execution.core._check_fields import STARTUP_FIELD
@@ -69,6 +69,8 @@ class Startup:
         reads: The objects that it will read when an undo starts it again, as the `kind` and `name` of their `Change`.
             A rollback restores a plan's earlier changes of those objects first.
     """
+
+    WAIT_MAX_S: ClassVar[int] = WAIT_MAX_S
 
     wait_s: int = 0
     reads: Sequence[tuple[str, str]] = ()
