@@ -133,6 +133,11 @@ def require_https(url: str) -> None:
         raise ValueError(f"{parts.scheme}://{parts.hostname or ''} does not use HTTPS")
 
 
+def outbound_transport(network: NetworkSettings) -> httpx2.AsyncBaseTransport:
+    """Return a transport that uses the configured proxy and certificates, and limits response bodies."""
+    return _ProxyAwareTransport(network, contain_errors=False)
+
+
 def _new_http_client(network: NetworkSettings, *, contain_errors: bool = False, **options: Any) -> httpx2.AsyncClient:
     timeout = httpx2.Timeout(CONNECT_S, read=IDLE_S)
     transport = _ProxyAwareTransport(network, contain_errors=contain_errors)

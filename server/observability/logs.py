@@ -31,7 +31,7 @@ EXPORT_S_MAX: Final = 5
 _FRAMES_MAX: Final = 12
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _TOLD: Final = frozenset({"at", "level", "from", "message"})
-_LOGS_VALUES: Final = ("httpx", "httpcore", "httpx2", "httpcore2", "aiosqlite", "mcp.client")
+_LOGS_VALUES: Final = ("httpx", "httpcore", "httpx2", "httpcore2", "aiosqlite", "authlib", "mcp.client")
 """Silenced even at debug level: a URL can be a credential, and queries and tool calls hold erasable values."""
 _NOISY: Final = (
     "asyncio",
