@@ -91,6 +91,7 @@ chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects
 services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/services_install.sh
 	tests/testbeds/postgresql_install.sh
+	tests/testbeds/mysql_install.sh
 	tests/testbeds/kubernetes_install.sh
 	tests/testbeds/clients_install.sh
 	tests/testbeds/third_party/install.sh

@@ -6,20 +6,25 @@ import hmac
 import sqlite3
 import subprocess
 import uuid
+from collections import defaultdict
 from contextlib import closing, contextmanager
 from pathlib import Path
+from urllib.parse import quote
 
 import psycopg
+import pymysql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from adapters._database.connection.client import Database
-from adapters._database.settings import Settings
+from adapters._database.settings import Settings, quoted
 from adapters._database.setup import scripts
 from adapters._database.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters._database.setup.needs import Needs
 from adapters._database.setup.survey import postgresql_relations
 from execution.api.model import Secret
+from tests.database.portable import for_mysql
 from tests.testbeds import pgbouncer
+from tests.testbeds.mysql_server import HOST, run_script
 from tests.testbeds.postgres_cluster import OWNER
 
 OWNER_PASSWORD = "owner p@ss/w:rd%1"
@@ -41,6 +46,8 @@ class Bed:
     """`sql(script)` runs as the owner. `connect()` grants on the tables that exist now, and returns a client."""
 
     is_sqlite = False
+    is_mysql = False
+    schema = "public"
 
     def __init__(self):
         self.clients = []
@@ -152,6 +159,7 @@ class PostgresqlBed(Bed):
 
 class SqliteBed(Bed):
     is_sqlite = True
+    schema = "main"
 
     def __init__(self, folder):
         super().__init__()
@@ -176,3 +184,104 @@ class SqliteBed(Bed):
         settings = Settings(path=str(self.path), **options)
         self.sql("; ".join(scripts.marker_statements(settings)))
         return settings
+
+
+class MysqlBed(Bed):
+    """A new MySQL or MariaDB database. Its owner can create logins and `remit_` databases, but has no SUPER right.
+
+    `sql` runs as root, because only SUPER can create triggers while MySQL writes a binary log. With `is_portable` it
+    takes the SQL that tests share with the other databases.
+    """
+
+    is_mysql = True
+
+    def __init__(self, server, *, is_portable=False):
+        super().__init__()
+        self.server = server
+        self.is_mariadb = server.product == "mariadb"
+        self.is_portable = is_portable
+        self.name = self.schema = f"t{uuid.uuid4().hex[:12]}"
+        self.owner = f"{self.name}_owner"
+        self.url = f"mysql://{HOST}:{server.port}/{self.name}"
+        self.owner_url = self.url.replace("://", f"://{self.owner}:{quote(OWNER_PASSWORD, safe='')}@")
+        self._logins = (f"remit_{self.name}_reader", f"remit_{self.name}_writer")
+        self._kept = None
+        server.sql(
+            f"""CREATE DATABASE {self.name} CHARACTER SET utf8mb4;
+            CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT CREATE USER ON *.* TO {self.owner};
+            GRANT ALL ON {self.name}.* TO {self.owner} WITH GRANT OPTION;
+            GRANT ALL ON `remit%`.* TO {self.owner} WITH GRANT OPTION"""
+        )
+
+    def session(self):
+        """Return a new connection as root."""
+        setup = f"SET {'max_recursive_iterations' if self.is_mariadb else 'cte_max_recursion_depth'} = 10000000"
+        if self.is_portable:
+            setup += ", sql_mode = CONCAT(@@sql_mode, ',ANSI_QUOTES')"
+        return self.server.connect(self.name, init_command=setup)
+
+    def sql(self, script):
+        """Run statements in a new session, and return the rows of the last one."""
+        with self.session() as connection:
+            try:
+                return run_script(connection, for_mysql(script) if self.is_portable else script)
+            finally:
+                connection.rollback()
+
+    def read(self, query):
+        """Run a query on a connection that stays open, and is replaced if a test has ended it."""
+        if self._kept is not None:
+            try:
+                return run_script(self._kept, query)
+            except (pymysql.OperationalError, pymysql.InterfaceError):
+                self._kept.close()
+        self._kept = self.session()
+        return run_script(self._kept, query)
+
+    def settings(self, **options):
+        from adapters._database.mysql.marker_table import MysqlMarkerTable
+
+        from adapters._database.mysql import catalog_procedure
+
+        reader, writer = self._logins
+        defaults = {"url": self.url, "marker_schema": f"remit_{self.name}", "reader": reader, "writer": writer}
+        defaults |= {"reader_password": Secret(PASSWORD), "writer_password": Secret(PASSWORD)}
+        settings = Settings(**defaults | options)
+        procedure = catalog_procedure.procedure_name(settings)
+        statements = [
+            "SET sql_mode = 'ANSI_QUOTES,STRICT_ALL_TABLES'",
+            *(f"CREATE USER IF NOT EXISTS {login} IDENTIFIED BY '{PASSWORD}'" for login in self._logins),
+            f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {reader}, {writer}",
+            f"CREATE DATABASE IF NOT EXISTS {settings.marker_schema}",
+            *MysqlMarkerTable().create_statements(settings),
+            f"GRANT SELECT, INSERT, UPDATE ON {settings.marker} TO {writer}",
+            f"DROP PROCEDURE IF EXISTS {procedure}",
+            catalog_procedure.create_statement(settings),
+            f"GRANT EXECUTE ON PROCEDURE {procedure} TO {reader}, {writer}",
+            *self._grants(settings),
+        ]
+        self.server.sql(";\n".join(statements), self.name)
+        return settings
+
+    def _grants(self, settings):
+        tables = defaultdict(list)
+        listed = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = DATABASE()"
+        for table, column in self.read(listed):
+            tables[table].append(column)
+        for table, columns in tables.items():
+            visible = [column for column in columns if not settings.hides(self.name, table, column)]
+            if visible:
+                only = "" if visible == columns else f"({', '.join(map(quoted, visible))})"
+                yield f"GRANT SELECT {only} ON {quoted(table)} TO {settings.reader}"
+                yield f"GRANT SELECT, INSERT, UPDATE, DELETE ON {quoted(table)} TO {settings.writer}"
+
+    async def aclose(self):
+        await super().aclose()
+        if self._kept is not None:
+            self._kept.close()
+
+    def drop(self):
+        self.server.sql(
+            f"""SET lock_wait_timeout = 60; DROP DATABASE IF EXISTS remit_{self.name}; DROP DATABASE {self.name};
+            DROP USER IF EXISTS {self.owner}, {", ".join(self._logins)}"""
+        )

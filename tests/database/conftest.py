@@ -1,8 +1,19 @@
-"""A fresh database for each test: `pg`, `lite`, or `db` for one run on each. TEST_POSTGRESQL selects the release."""
+"""A fresh database for each test. TEST_POSTGRESQL selects PostgreSQL's release.
+
+`pg` and `lite` are one database each, and `db` runs a test on both. `my` runs it on MySQL and MariaDB, and `any_db` on
+all four.
+"""
+
+import functools
+from contextlib import ExitStack
 
 import pytest
 
-from tests.database.beds import PostgresqlBed, SqliteBed
+from tests.conftest import unavailable
+from tests.database.beds import MysqlBed, PostgresqlBed, SqliteBed
+from tests.testbeds import mysql_server
+
+MYSQL_PRODUCTS = [pytest.param(name, marks=pytest.mark.services) for name in ("mysql", "mariadb")]
 
 
 @pytest.fixture
@@ -23,3 +34,43 @@ async def lite(tmp_path):
 @pytest.fixture(params=[pytest.param("pg", marks=pytest.mark.services), "lite"])
 def db(request):
     return request.getfixturevalue(request.param)
+
+
+@pytest.fixture(scope="session")
+def mysql_servers():
+    """A function that returns this process's server for `mysql` or `mariadb`, and starts it on first use."""
+    with ExitStack() as cleanup:
+
+        @functools.cache
+        def server(product):
+            if mysql_server.program(product) is None:
+                unavailable(f"not installed: {product}; run `make services` once (root)")
+            return cleanup.enter_context(mysql_server.shared_server(product))
+
+        yield server
+
+
+@pytest.fixture
+async def new_mysql_bed(mysql_servers):
+    beds = []
+
+    def create(product, **options):
+        beds.append(MysqlBed(mysql_servers(product), **options))
+        return beds[-1]
+
+    yield create
+    for bed in beds:
+        await bed.aclose()
+        bed.drop()
+
+
+@pytest.fixture(params=MYSQL_PRODUCTS)
+def my(request, new_mysql_bed):
+    return new_mysql_bed(request.param)
+
+
+@pytest.fixture(params=[pytest.param("pg", marks=pytest.mark.services), "lite", *MYSQL_PRODUCTS])
+def any_db(request, new_mysql_bed):
+    if request.param in ("pg", "lite"):
+        return request.getfixturevalue(request.param)
+    return new_mysql_bed(request.param, is_portable=True)

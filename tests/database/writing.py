@@ -34,7 +34,7 @@ def arguments(*statements):
 
 
 def hiding(db, *names):
-    return {"leave_out": tuple(f"{'main' if db.is_sqlite else 'public'}.{name}" for name in names)}
+    return {"leave_out": tuple(f"{db.schema}.{name}" for name in names)}
 
 
 def dump(db):
@@ -44,6 +44,9 @@ def dump(db):
             "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('remit_writes', 'sqlite_sequence')"
         )
         return {name: sorted(map(repr, db.sql(f"SELECT * FROM {quoted(name)}"))) for (name,) in db.sql(listed)}
+    if db.is_mysql:
+        names = [name for name, _ in db.read("SHOW FULL TABLES WHERE Table_type <> 'VIEW'")]
+        return {name: sorted(map(repr, db.read(f"SELECT * FROM `{name.replace('`', '``')}`"))) for name in names}
     rows = """
         SELECT schemaname || '.' || tablename, query_to_xml(
           format('SELECT whole::text FROM ONLY %I.%I whole ORDER BY 1', schemaname, tablename), true, true, '')::text
