@@ -33,6 +33,8 @@ from server.exits import CommandFailed, ExitCode
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"
+CONNECT_OWN_AGENT: Final = "connect own agent"
+"""Stands for the `use` role among an operator's permitted verbs."""
 _ANOTHER: Final = "Add an operator with the approve role (`remit operator invite NAME`)"
 
 log = logging.getLogger("remit.operators")
@@ -228,6 +230,8 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
         if key is None and not section.passkeys:
             continue
         may = frozenset(verb.value for verb, role in ROLES.items() if role in section.roles)
+        if OperatorRole.USE in section.roles:
+            may |= {CONNECT_OWN_AGENT}
         found[f"operator:{name}"] = Approver(
             key=key,
             aliases=section.aliases,

@@ -22,9 +22,16 @@ class RefreshRotation:
 
 
 def record(conn: Connection, rotation: RefreshRotation, *, keep_since_ms: int) -> None:
-    """Store the rotation and delete those whose grace period has ended."""
-    conn.execute(delete(REFRESH_ROTATIONS).where(REFRESH_ROTATIONS.c.at_ms < keep_since_ms))
+    """Store the rotation and delete those whose grace period has ended, except each connection's latest."""
+    is_superseded = REFRESH_ROTATIONS.c.new_sha256.not_in(select(REFRESH_TOKENS.c.sha256))
+    conn.execute(delete(REFRESH_ROTATIONS).where(REFRESH_ROTATIONS.c.at_ms < keep_since_ms, is_superseded))
     conn.execute(insert(REFRESH_ROTATIONS).values(asdict(rotation)))
+
+
+def unused_successor(conn: Connection, decision_id: str, old_sha256: str) -> RefreshRotation | None:
+    """Return the rotation that replaced the old token, if the token that it produced is still the current one."""
+    latest = current_after(conn, decision_id, old_sha256, since_ms=0)
+    return latest if latest is not None and latest.old_sha256 == old_sha256 else None
 
 
 def current_after(conn: Connection, decision_id: str, old_sha256: str, *, since_ms: int) -> RefreshRotation | None:

@@ -85,10 +85,18 @@ async def invite(at: Installation, name: str, section: dict[str, list[str]] | No
 
 async def confirm_invitation(at: Installation, name: str, code: str) -> Passkey:
     """Add the invited person's passkey to remit.toml if it has that code. Raises CommandFailed."""
-    invitation, again = (
-        _load_invitation(_invitation_file(at, name)),
-        f"Run `remit operator invite {name}` for a new link.",
-    )
+    invitation, passkey = await check_code(at, name, code)
+    add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), invitation.section)
+    await cancel_invitation(at, name)
+    return passkey
+
+
+async def check_code(
+    at: Installation, name: str, code: str, *, invite_command: str = "remit operator invite"
+) -> tuple[Invitation, Passkey]:
+    """Return the invitation and the passkey that was created with it, if that has the code. Raises CommandFailed."""
+    invitation = _load_invitation(_invitation_file(at, name))
+    again = f"Run `{invite_command} {name}` for a new link."
     if invitation is None:
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", again)
     if invitation.expires_at_ms <= at.clock.now_ms():
@@ -102,9 +110,7 @@ async def confirm_invitation(at: Installation, name: str, code: str) -> Passkey:
     if re.sub(r"[\s-]", "", code).lower() != passkey.code.replace("-", ""):
         fix = f"Check it with {name}. If it is correct, someone else used the link. {again}"
         raise CommandFailed("code_differs", "Nobody was added: the code does not match.", fix, ExitCode.AUTH)
-    add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), invitation.section)
-    await cancel_invitation(at, name)
-    return passkey
+    return invitation, passkey
 
 
 async def cancel_invitation(at: Installation, name: str) -> bool:

@@ -66,6 +66,8 @@ class Consent(BaseModel):
     code_challenge: str
     code_sha256: str
     code_expires_s: int
+    personal: bool = False
+    """The client is the signer's own agent."""
 
 
 def registration_of(client_id: str, section: ConnectorsSection) -> ClientRegistration | None:

@@ -24,6 +24,7 @@ from execution.policy.restrictions import ENDING, IMPOSING, OF_ONE_COMMAND, is_a
 from execution.store.acts import OperatorAct, newest_ms, operator_of, record, set_refusal
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from server.admin._own_agents import check_agent_name
 from server.admin.lookup import find_review, saga_of
 from server.agent_api.results import format_time
 from server.configuration.loader import ConfigError
@@ -73,6 +74,8 @@ async def unsigned_act(
     """
     settings = at.config.settings
     check_role(settings, named_operator(settings, name), verb)
+    if verb is OperatorVerb.DECISION_OPEN:
+        check_agent_name(settings, named_operator(settings, name), subject)
     if len(what.get("reason") or "") > REASON_CHARS_MAX:
         raise CommandFailed(
             "reason_too_long", f"The reason is longer than {REASON_CHARS_MAX} characters.", "Shorten it and try again."

@@ -42,6 +42,7 @@ from execution.store.acts import OperatorAct, acts_on_subject, find
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
 from server.admin._loosening import record_token
+from server.admin._own_agents import is_within_use_role
 from server.admin._read_grants import DEFAULT_SCOPES, as_decision_resources, listed_reads, offered_reads, reads_within
 from server.agent_api.request import TARGETS, target_of
 from server.configuration.loader import ConfigError, load_config
@@ -50,7 +51,7 @@ from server.configuration.settings import Settings
 from server.installation import Installation
 from server.intents.registry import policy_hash
 from server.machine import new_secret
-from server.operators import known_operators
+from server.operators import CONNECT_OWN_AGENT, known_operators
 
 DECISION_S_DEFAULT: Final = 7 * 86_400
 TOKENS_DEFAULT: Final = 1_000
@@ -237,12 +238,21 @@ def _load_verified_decision(conn: Connection, decision_id: str, operators: Appro
 
 
 def is_signed(decision: authority.StoredDecision, opened: OperatorAct | None, operators: Approvers) -> bool:
-    """Whether the signed action matches the decision and its signer may still open decisions."""
+    """Whether the signed action matches the decision and its signer may still open it."""
     if opened is None or (opened.verb, opened.by) != (OperatorVerb.DECISION_OPEN, decision.opened_by):
         return False
-    if signed_acts.act_refusal(opened, operators) is not None:
+    refusal = signed_acts.act_refusal(opened, operators)
+    if refusal not in (None, "role_missing") or json.loads(opened.what) != signed_decision_fields(decision):
         return False
-    return bool(json.loads(opened.what) == signed_decision_fields(decision))
+    return refusal is None or _is_for_own_agent(decision, opened, operators)
+
+
+def _is_for_own_agent(decision: authority.StoredDecision, opened: OperatorAct, operators: Approvers) -> bool:
+    signer = operators[opened.by]
+    try:
+        return CONNECT_OWN_AGENT in signer.may and is_within_use_role(_decision_record(decision), signer, opened.at_ms)
+    except (TypeError, ValueError):  # a malformed decision
+        return False
 
 
 def _decision_record(decision: authority.StoredDecision) -> DecisionRecord:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Literal
 
 from pydantic import Field
 
@@ -22,6 +22,8 @@ class TeamSection(ConfigSection):
     """Port on which `remit up` accepts the proxy's requests."""
     self_approval: tuple[str, ...] = ()
     """Systems on which people may approve their own agents' changes."""
+    rules: Literal["all", "short", "none"] = "short"
+    """Approval rules that may apply to people's agents. `short` ones name the agent and last at most an hour."""
 
     @property
     def is_shared(self) -> bool:

@@ -1,7 +1,8 @@
 """Operator roles, and the role that each action requires.
 
 `issue` grants or reinstates authority. `approve` approves and rejects. `repair` stops commands, revokes authority and
-rules on reviews. `audit` compares the journal with the external systems.
+rules on reviews. `audit` compares the journal with the external systems. `use` signs access for the person's own
+agents, within the limits in `server.admin._own_agents`.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ class OperatorRole(StrEnum):
     APPROVE = "approve"
     REPAIR = "repair"
     AUDIT = "audit"
+    USE = "use"
 
 
 class OperatorVerb(StrEnum):

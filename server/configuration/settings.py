@@ -185,12 +185,12 @@ class OperatorSection(ConfigSection):
     """Set to false to accept only a passkey for approvals and approval rules. The key still signs other actions."""
     aliases: tuple[str, ...] = ()
     """Agent names that this person also acts as, so that they cannot approve those agents' proposals."""
-    roles: tuple[OperatorRole, ...] = tuple(OperatorRole)
-    """What the operator may do: any of `issue`, `approve`, `repair` and `audit`."""
+    roles: tuple[OperatorRole, ...] = tuple(role for role in OperatorRole if role is not OperatorRole.USE)
+    """What the operator may do: any of `issue`, `approve`, `repair`, `audit` and `use`."""
     intents: tuple[str, ...] | None = None
-    """Limit the `approve` role to these intents, such as `publish`, a wrapped server or `SERVER.TOOL`."""
+    """Limit the `approve` and `use` roles to these intents, such as `publish`, a wrapped server or `SERVER.TOOL`."""
     sites: tuple[str, ...] | None = None
-    """Limit the `approve` role to these sites, services or places."""
+    """Limit the `approve` and `use` roles to these sites, services or places."""
 
 
 class RequirementsSection(ConfigSection):

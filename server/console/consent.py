@@ -84,7 +84,7 @@ class ConsentPages:
             code_sha256=connectors.sha256(code),
             code_expires_s=decision.opened_at_ms // 1000 + connectors.CODE_TTL_S,
         )
-        decision = replace(decision, evidence=canonical([consent.model_dump_json()]))
+        decision = replace(decision, evidence=canonical([consent.model_dump_json(exclude_defaults=True)]))
         what = tokens.signed_decision_fields(decision)
         act = await unsigned_act(
             visit.at, visit.operator, OperatorVerb.DECISION_OPEN, agent, act_id=decision.decision_id, **what

@@ -5,6 +5,9 @@ access to the database nor a copy of the HMAC secret is therefore enough to crea
 
 Clients refresh in parallel. During a grace period, a used refresh token therefore gets the current refresh token and an
 access token with the current ID, which shares that token's uses. All copies of the client end up on one chain.
+
+A laptop can lose a response and then sleep for days. For a person's own agent, the previous refresh token therefore
+stays valid until its successor is used.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from execution.admin.operations import OperationRefused
 from execution.store import _refresh_rotations, authority, refresh_tokens
 from execution.store.connection import Connection
-from server.admin import connectors, tokens
+from server.admin import _own_agents, connectors, tokens
 from server.admin.connectors import ClientRegistration, ConsentRequest, principal_of, sha256
 from server.agent_api.records import token_refusal
 from server.configuration.loader import ConfigError
@@ -266,6 +269,10 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         rotation = await self._at.store.read(
             lambda conn: _refresh_rotations.current_after(conn, decision.dec, sha256(grant.token), since_ms=since_ms)
         )
+        if rotation is None and self._settings.connectors.refresh_grace_s and _own_agents.is_personal(decision):
+            rotation = await self._at.store.read(
+                lambda conn: _refresh_rotations.unused_successor(conn, decision.dec, sha256(grant.token))
+            )
         if rotation is None:
             return None
         current = self._refresh_token(grant.client_id, rotation.body)
@@ -298,7 +305,11 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         section, issuer = self._settings.connectors, self._settings.issuer
         assert issuer is not None, "the endpoint checks for an issuer key"
         limits = {"ttl_s": issuer.token_ttl_s, "uses": section.uses, "open_commands_max": section.open}
-        return tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
+        if not _own_agents.is_personal(decision):
+            return tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
+        limits |= {"uses": _own_agents.USES_PER_TOKEN, "open_commands_max": _own_agents.OPEN_COMMANDS_MAX}
+        request = tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
+        return _own_agents.with_team_terms(self._settings, request)
 
     async def _end_after_reuse(self, decision_id: str) -> None:
         """End the connector's access, and hold its unfinished commands for an operator to resume or cancel."""

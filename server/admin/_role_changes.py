@@ -1,0 +1,77 @@
+"""Changes what people and their agents may do, and ends the sign-ins that a change no longer allows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from capabilities.resources import AGENT_PREFIX
+from execution.store import acts, authority, refresh_tokens
+from execution.store.connection import Connection
+from server.admin import tokens
+from server.admin._operator_config import _edit_config
+from server.configuration.loader import load_config
+from server.configuration.roles import OperatorRole, OperatorVerb
+from server.configuration.settings import OperatorSection, Settings
+from server.exits import CommandFailed, ExitCode
+from server.installation import Installation
+from server.operators import known_operators, named_operator, operators_with_role
+
+_OPEN_DECISIONS_MAX: Final = 1_000_000
+
+
+def change_access(
+    home: Path, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
+) -> OperatorSection:
+    """Give or take those roles, and replace the person's limits unless `limits` is None. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        before = settings.operator[named_operator(settings, name)]
+        after = [role.value for role in OperatorRole if roles.get(role, role in before.roles)]
+        if not after:
+            fix = f"To end their access, run `remit people remove {name}`."
+            raise CommandFailed("usage", f"{name} would have no role left.", fix, ExitCode.USAGE)
+        if OperatorRole.APPROVE not in after and operators_with_role(settings, OperatorRole.APPROVE) == (name,):
+            raise CommandFailed("operator_needed", f"Only {name} can approve.", "Add another approver first.")
+        section = document["operator"][name]
+        section["roles"] = after
+        if limits is not None:
+            section.pop("intents", None)
+            section.pop("sites", None)
+            section.update(limits)
+
+    _edit_config(home, edit_document)
+    return load_config(home).settings.operator[name]
+
+
+def set_team_rules(home: Path, which: str) -> None:
+    """Set `[team] rules`. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document.setdefault("team", {})
+        document["team"]["rules"] = which
+
+    _edit_config(home, edit_document)
+
+
+async def sign_out_excess_agents(at: Installation, name: str) -> list[str]:
+    """End the access that this person signed but could not sign now. Return the agents' names.
+
+    The issuer already refuses to renew their tokens. This makes the gateway refuse the current ones too.
+    """
+    operators, now_ms = known_operators(load_config(at.config.home).settings), at.clock.now_ms()
+
+    def sign_out(conn: Connection) -> list[str]:
+        agents = set()
+        for decision in authority.list_decisions(conn, at.tenant, _OPEN_DECISIONS_MAX, open_at_ms=now_ms):
+            if decision.opened_by != f"operator:{name}":
+                continue
+            act = acts.find(conn, decision.decision_id)
+            if act and act.verb == OperatorVerb.DECISION_OPEN and not tokens.is_signed(decision, act, operators):
+                authority.close_decision(conn, decision.decision_id, by="issuer", now_ms=now_ms)
+                refresh_tokens.disconnect(conn, decision.decision_id)
+                agents.add(act.subject.removeprefix(AGENT_PREFIX))
+        return sorted(agents)
+
+    return await at.store.transact(sign_out)

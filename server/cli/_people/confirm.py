@@ -1,0 +1,48 @@
+"""`remit people confirm`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli._operator import _note_other_hosts
+from server.cli._people.wording import describe_access
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, text_line
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+
+def confirm(
+    pairs: Annotated[
+        list[str], typer.Argument(metavar="NAME CODE...", help="Each person's name and the code that they sent you.")
+    ],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Add invited people who have created a passkey.
+
+    Make sure that each code comes from that person. If a code is wrong, nobody is added. No restart is needed.
+    """
+    from server.admin._invitations import check_code, confirm_invitation
+    from server.configuration.loader import load_config
+
+    codes = dict(zip(pairs[::2], pairs[1::2], strict=False))
+    if 2 * len(codes) != len(pairs):
+        fix = "Write it like `remit people confirm ann CODE ben CODE`."
+        raise CommandFailed("usage", "Name each person once, followed by their code.", fix, ExitCode.USAGE)
+
+    async def run_confirm(at: Installation) -> None:
+        for name, code in codes.items():
+            await check_code(at, name, code, invite_command="remit people invite")
+        for name, code in codes.items():
+            await confirm_invitation(at, name, code)
+        people, output = load_config(at.config.home).settings.operator, Output(as_json)
+        lines = [f"{name} can now {describe_access(people[name].model_dump())}." for name in codes]
+        output.show({"confirmed": list(codes)}, *map(text_line, lines))
+        _note_other_hosts(at, output)
+
+    with_installation(home, run_confirm)

@@ -1,0 +1,95 @@
+"""`remit people invite`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from capabilities.identifiers import is_segment
+from execution.text.timestamps import format_timestamp
+from server.cli._operator import INVITATION_S_MAX
+from server.cli._people.wording import describe_access
+from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
+from server.cli.output import Output
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server.admin._invitations import Invitation
+    from server.configuration.settings import Settings
+    from server.installation import Installation
+
+
+def invite(
+    names: Annotated[list[str], typer.Argument(help="Names of the people, e.g. ann ben.")],
+    use: Annotated[bool, typer.Option("--use", help="Let them connect their own agents.")] = False,
+    approve: Annotated[bool, typer.Option("--approve", help="Let them approve other people's changes.")] = False,
+    system: Annotated[
+        list[str] | None, typer.Option(help="Limit them to this system (default: all). Repeatable.")
+    ] = None,
+    ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Print a single-use invitation for each person.
+
+    Without --use or --approve, they may do both. An invitation grants nothing until `remit people confirm`.
+    """
+    from server.admin import _invitations
+    from server.admin._system_limits import limits_for
+    from server.agent_api.results import format_time
+
+    valid_s, people = parse_duration_s(ttl), distinct_values(names)
+    if not 0 < valid_s <= INVITATION_S_MAX:
+        raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
+    chosen = {"use": use, "approve": approve}
+    roles = [role for role in chosen if chosen[role]] or list(chosen)
+
+    async def run_invite(at: Installation) -> None:
+        settings = at.config.settings
+        if "use" in roles and not settings.team.is_shared:
+            fix = "Start it with `remit up --url https://HOST`, or add --approve to invite someone who only approves."
+            raise CommandFailed("no_address", "This server has no URL that colleagues can connect to.", fix)
+        for name in people:
+            _check_new_name(settings, name)
+        section = {"roles": roles, **limits_for(settings, distinct_values(system))}
+        invitations = [await _invitations.invite(at, name, section, valid_s) for name in people]
+        if as_json:
+            rows = [
+                {"name": each.name, "url": each.url, "expires_at": format_time(each.expires_at_ms), **section}
+                for each in invitations
+            ]
+            Output(as_json).show({"invitations": rows})
+            return
+        _print_invitations(invitations, section)
+        pairs = " ".join(f"{name} CODE" for name in people)
+        print(with_home(f"They will send you a code. Then run `remit people confirm {pairs}`.", home))
+
+    with_installation(home, run_invite)
+
+
+def _check_new_name(settings: Settings, name: str) -> None:
+    from server.admin._own_agents import PERSON_CHARS_MAX
+
+    if not is_segment(name) or len(name) > PERSON_CHARS_MAX:
+        fix = f"Use at most {PERSON_CHARS_MAX} lower-case letters, digits, dots and dashes."
+        raise CommandFailed("usage", f'Invalid name "{name}".', fix, ExitCode.USAGE)
+    if name in settings.operator:
+        fix = (
+            f"To change their access, run `remit people set {name}`. "
+            f"For another passkey, run `remit operator invite {name} --add-device`."
+        )
+        raise CommandFailed("operator_exists", f"{name} is already on this server.", fix, ExitCode.USAGE)
+
+
+def _print_invitations(invitations: list[Invitation], section: dict[str, list[str]]) -> None:
+    for each in invitations:
+        if "use" in section["roles"]:
+            print(f"Send {each.name} this command, to run on their computer. --for names their MCP client.\n")
+            print(f'  remit join "{each.url}" --for claude-code\n')
+        else:
+            print(f"Send {each.name} this link, to open in a browser.\n\n  {each.url}\n")
+    print(f"They will be able to {describe_access(section)}.")
+    if "approve" in section["roles"] and "intents" in section:
+        print("People who approve can also read the commands of other systems.")
+    print(f"An invitation works once, until {format_timestamp(invitations[0].expires_at_ms)}.")

@@ -1,0 +1,19 @@
+"""Describes a person's access on the command line."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+_ABILITIES: Final = {"use": "use agents", "approve": "approve"}
+
+
+def describe_access(section: Mapping[str, Any]) -> str:
+    """Return, for example, `use agents and approve on shop`."""
+    abilities = [text for role, text in _ABILITIES.items() if role in section["roles"]]
+    if not abilities:
+        return "neither use agents nor approve"
+    intents, sites = section.get("intents"), section.get("sites")
+    systems = "all systems" if intents is None else ", ".join(intents)
+    places = "" if sites is None else f" (only {', '.join(sites)})"
+    return f"{' and '.join(abilities)} on {systems}{places}"
