@@ -6,8 +6,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
-from typing import Any, Final
+from typing import Any, Final, Self
+from weakref import WeakKeyDictionary
 
+from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.rows.catalog import (
     Catalog,
@@ -201,6 +203,7 @@ WHERE (pg_function_is_visible(p.oid) OR nspname = (given ->> 0)::name) AND prore
        WHEN 'pg_catalog' THEN proname ~ '^pg_|_to_xml' ELSE lanname NOT IN ('c', 'internal') END)
 ORDER BY 1
 """
+_ROLES: WeakKeyDictionary[Database, tuple[str, str]] = WeakKeyDictionary()
 
 
 class PostgresqlCatalog(Catalog):
@@ -209,6 +212,16 @@ class PostgresqlCatalog(Catalog):
     def __init__(self, reader: str, writer: str) -> None:
         super().__init__(writer)
         self._roles = (reader, writer)
+
+    @classmethod
+    async def open(cls, database: Database) -> Self:
+        if database not in _ROLES:  # behind a pooler, a login's name need not be its role's
+            roles = []
+            for transaction in (database.reading, database.writing):
+                async with transaction() as session:
+                    roles.append((await session.run("SELECT current_user")).rows[0][0])
+            _ROLES[database] = (roles[0], roles[1])
+        return cls(*_ROLES[database])
 
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         found = await session.run(_RESOLVE, [json.dumps(list(names))])

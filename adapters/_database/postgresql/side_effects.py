@@ -144,6 +144,6 @@ class PostgresqlMonitor:
 
 
 async def _keys(source: RowSource, table: Table, condition: str, limit: int | None) -> list[Row]:
-    columns = ", ".join(source.select_list(table.key))
+    columns = ", ".join(source.select_list(table, table.key))
     query = f"SELECT {columns} FROM {table.sql} WHERE {condition} LIMIT {limit or 'ALL'}"
     return [source.decode(table.key, row) for row in (await source.session.run(query)).rows]

@@ -35,7 +35,7 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
         if table.root in source.overlay.opaque:
             continue
         triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
-        certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
+        certain = {name for name in table.visible if not any(trigger.may_set(name) for trigger in triggers)}
         stored = _stored_as_predicted(source, table, group)
         if found := await failed_check(source, table, group, stored):
             raise _violation(f"{found}.")
@@ -75,7 +75,7 @@ def _stored_as_predicted(source: RowSource, table: Table, changes: Sequence[RowC
                 return set()
             if trigger.is_before_row:
                 names -= settable_columns(source.dialect, table, trigger, action)
-                names -= {name for name in names if trigger.mentions(name)}
+                names -= {name for name in names if trigger.may_set(name)}
     return names
 
 

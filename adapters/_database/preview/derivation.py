@@ -6,9 +6,10 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
 from adapters._database.privacy.screening import require_screened
@@ -17,7 +18,7 @@ from adapters._database.rows.changes import LEFT_OUT, Identifier, Row, RowChange
 from adapters._database.rows.dialect import SEQUENCE_FUNCTIONS
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
-from adapters._database.statement.clauses import Assignment, OnConflict, parse
+from adapters._database.statement.clauses import Assignment, OnConflict
 from adapters._database.statement.text import Fragment
 from remit import Rejected
 
@@ -42,6 +43,8 @@ class Cell:
 class Derivation(ABC):
     """What the three kinds of statement share: the overlay's tables, and telling which values can be known."""
 
+    _SHADOW: ClassVar[str] = "AS NOT MATERIALIZED"
+
     def __init__(self, source: RowSource, screened: Screened) -> None:
         self.source = source
         self.dialect = source.dialect
@@ -51,7 +54,7 @@ class Derivation(ABC):
         self._shadowed = {name: table for name, table in screened.mentioned.items() if overlay.covers(table)}
         self.statement = screened.statement
         if qualified := {name: quoted(table.name) for name, table in self._shadowed.items() if name[0]}:
-            self.statement = parse(self.statement.text.replacing(qualified), is_sqlite=self.dialect.is_sqlite)
+            self.statement = self.dialect.parse(self.statement.text.replacing(qualified))
         self.unknown_names = {
             self.dialect.name(name) for table in self._shadowed.values() for name in overlay.unknown_columns(table.root)
         }
@@ -83,14 +86,14 @@ class Derivation(ABC):
     def query(self, body: str, *, is_distinct: bool = False) -> str:
         """Put a SELECT under the statement's WITH clause, and that under CTEs that shadow the overlay's tables."""
         shadows = {table.name: table for table in self._shadowed.values()}
-        ctes = [f"{quoted(name)} AS NOT MATERIALIZED ({self.source.overlaid(each)})" for name, each in shadows.items()]
+        ctes = [f"{quoted(name)} {self._SHADOW} ({self.source.overlaid(each)})" for name, each in shadows.items()]
         select = f"SELECT {'DISTINCT ' if is_distinct else ''}* FROM ({self.statement.ctes} {body}) AS remit_query"
         return f"WITH {', '.join(ctes)} {select}" if ctes else select
 
     async def probe(self, body: str) -> int:
         """Compile a SELECT of the statement's expressions, and return its number of columns."""
         try:
-            if not self.source.locks:  # the preview has done it for the writer
+            if not (self.source.locks or self.source.evaluates):  # the preview has done it for the writer
                 await require_screened(self.source.session, self.query(body))
             return len((await self.source.session.run(f"{self.query(body)} LIMIT 0")).columns)
         except Rejected as error:
@@ -99,7 +102,7 @@ class Derivation(ABC):
             raise self._denial(error.message) from None
 
     def _denial(self, message: str) -> Rejected:
-        """Explain why the reader may not evaluate the statement. PostgreSQL's own message names no column."""
+        """Explain why the reader may not evaluate the statement. The database's message may name no column."""
         tables = dict.fromkeys(self.screened.mentioned.values())
         if _DENIED_CODE_OR_TYPE.match(message) and all(table.visible for table in tables):
             advice = "The operator must grant that to Remit's reader and writer."
@@ -114,15 +117,22 @@ class Derivation(ABC):
             return Rejected("left_out", f"The column {used[0]} is left out, so it cannot be read or tested. {advice}")
         return Rejected("left_out", f"{advice} The database said: {message}")
 
+    def stream(self, query: str) -> AbstractAsyncContextManager[AsyncIterator[Sequence[Any]]]:
+        """Run a query that evaluates the statement's expressions."""
+        return self.source.session.stream(query)
+
     async def count_of(self, query: str) -> int:
         """Return the number of a query's rows."""
         return int((await self.source.session.run(f"SELECT count(*) FROM ({query}) AS remit_count")).rows[0][0])
 
+    def varies(self, text: Fragment, column: Column | None = None) -> bool:
+        """Whether an expression must be left to the write."""
+        return not self.source.evaluates and self.dialect.varies(text, column)
+
     def passes_on_unknowns(self, *sources: Fragment) -> bool:
         """Whether a WITH or FROM clause may give another name to a value that is not known."""
         return any(
-            self.dialect.varies(text) or ("select" in text.words and bool(text.names & self.unknown_names))
-            for text in sources
+            self.varies(text) or ("select" in text.words and bool(text.names & self.unknown_names)) for text in sources
         )
 
     def require_no_sequences(self, *clauses: Fragment) -> None:
@@ -132,32 +142,29 @@ class Derivation(ABC):
 
     def cell(self, column: Column, text: Fragment, sql: str, *, is_unknown: bool) -> Cell:
         """Decide whether the preview can evaluate an expression."""
-        if is_unknown or self.dialect.varies(text, column):
+        if is_unknown or self.varies(text, column):
             return Cell(column, value=Unknown(str(text)))
         return Cell(column, sql, names=text.names)
 
     def stamped_cell(self, cell: Cell, text: Fragment | str, stamped: Collection[str]) -> Cell:
         """Account for a trigger that sets the column too."""
-        if cell.column.name not in stamped:
+        if cell.column.name not in stamped or self.source.evaluates:
             return cell
         return Cell(cell.column, value=Unknown(f"{text}, unless a trigger sets it"))
 
-    def is_cut(self, column: Column) -> bool:
-        """Whether a cast can cut text that an assignment would refuse, so that the query must return both."""
-        return not self.dialect.is_sqlite and column.is_text and column.type != "text"
-
     def items(self, column: Column, sql: str) -> list[str]:
         """Return the select items for a new value. `take` reads them."""
-        items = [self.dialect.read(self.dialect.assigned(sql, column))]
-        return [*items, self.dialect.read(f"({sql})")] if self.is_cut(column) else items
+        items = [self.dialect.read(self.dialect.assigned(sql, column), column)]
+        return [*items, self.dialect.read(f"({sql})", column)] if self.dialect.is_cut(column) else items
 
     def take(self, column: Column, values: Iterator[Any]) -> Value:
         """Read a new value from a result."""
         value = self.dialect.decode(next(values))
-        if self.is_cut(column) and (next(values) or "").rstrip(" ") != (value or "").rstrip(" "):
-            raise Rejected(
-                "invalid_value", f"A value is too long for {self.table.label}.{column.name} ({column.type})."
-            )
+        misfit = "" if value is None else self.dialect.misfit(value, column)
+        if self.dialect.is_cut(column) and (next(values) or "").rstrip(" ") != (value or "").rstrip(" "):
+            misfit = "is too long"
+        if misfit:
+            raise Rejected("invalid_value", f"A value {misfit} for {self.table.label}.{column.name} ({column.type}).")
         return value
 
 
@@ -205,7 +212,7 @@ class SearchDerivation(Derivation):
         await self.probe(self._body(items))
 
     async def count(self) -> int:
-        key = self.source.select_list(self.source.key(self.table), self.alias)
+        key = self.source.select_list(self.table, self.source.key(self.table), self.alias)
         return await self.count_of(self.query(self._body(key or ["1"]), is_distinct=bool(key and self.joined)))
 
     async def _cells(self) -> list[Cell]:
@@ -239,15 +246,14 @@ class SearchDerivation(Derivation):
             names = tuple(dict.fromkeys((*key, *(name for name in self.written if name in names))))
         unread = {name: LEFT_OUT for name in self.written if name not in names}
         planned = list(self.source.overlay.rows[self.table.root].items())
-        items = self.source.select_list(names, self.alias)
+        items = self.source.select_list(self.table, names, self.alias)
         items += [item for cell in cells if cell.sql for item in self.items(cell.column, cell.sql)]
         items.append(f"{self.alias}.remit_row" if planned else "-1")
-        body = self._body(items) + self.source.lock(self.table, self.alias)
         identify = Identifier(key)
         linked = {*key, *(name for each in self.table.referenced_by for name in each.parent_columns)}
         failure: Exception | None = None
-        query = f"{self.query(body, is_distinct=bool(key and self.joined))} LIMIT {limit}"
-        async with self.source.session.stream(query) as results:
+        query = self._scan_query(items, limit, is_distinct=bool(key and self.joined))
+        async with self.stream(query) as results:
             async for result in results:
                 if (position := int(result[-1])) >= 0:
                     row_id, before = planned[position]
@@ -261,6 +267,10 @@ class SearchDerivation(Derivation):
                 collect(RowChange(self.table, row_id, before, {**before, **assigned} if cells else None, self.written))
         if failure:  # only now, because leaving a stream early would abort the transaction
             raise failure
+
+    def _scan_query(self, items: Sequence[str], limit: int, *, is_distinct: bool) -> str:
+        body = self._body(items) + self.source.lock(self.table, self.alias)
+        return f"{self.query(body, is_distinct=is_distinct)} LIMIT {limit}"
 
     def _assigned(self, cells: Sequence[Cell], before: Row, values: Iterator[Any]) -> dict[str, Value]:
         assigned = {cell.column.name: self.take(cell.column, values) if cell.sql else cell.value for cell in cells}

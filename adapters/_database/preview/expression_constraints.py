@@ -79,7 +79,7 @@ async def _repeats_stored_row(
 ) -> bool:
     key = source.key(table)
     removed = source.overlay.removed[table.root]
-    stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(key))
+    stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(table, key))
     selected = ", ".join([*(f"stored.remit_{position}" for position in range(len(key))), "1"])
     is_same = " AND ".join(f"stored.{name} = planned.{name}" for name in _key_names(index))
     result = await attempt(

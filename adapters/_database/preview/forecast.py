@@ -10,13 +10,12 @@ from typing import Final, Protocol
 
 from adapters._database.connection.client import Database
 from adapters._database.preview.announcements import announce
-from adapters._database.preview.constraints import require_no_blockers, require_valid_rows
+from adapters._database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
 from adapters._database.preview.masked_values import Unmasked, unmask
 from adapters._database.preview.prediction import Effect, Mode, counted, predict
 from adapters._database.preview.reversibility import obstacles, suspected_deletions
 from adapters._database.preview.screening import screen
 from adapters._database.preview.write_checks import WriteChecks
-from adapters._database.preview.write_policies import naming_failed_policies
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, list_changes
 from adapters._database.rows import display
@@ -99,12 +98,13 @@ async def forecast(
     found = []
     async with database.reading(timeout_s(database)) as session:
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
-        checks = WriteChecks(database, source)
+        checks = WriteChecks.of(database.settings.kind)(database, source)
         for index, requested in enumerate(statements):
             with numbered(index, len(statements)):
-                async with naming_failed_policies(source):
+                async with checks.explaining_errors():
                     effect = await predict(source, await screen(source, requested.sql), requested.rows)
                 await checks.require_allowed(effect)
+                effect.notes += await doubtful_checks(source, effect.changes)
                 announce(source.dialect, effect)
                 found.append(await obstacles(source, effect) or await checks.undo_obstacles(effect))
                 effect.add_to(overlay)

@@ -6,8 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
+from adapters._database.parts import Part
 from adapters._database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
 from adapters._database.rows.catalog import Column
@@ -38,9 +39,7 @@ class InsertDerivation(Derivation):
             width = (
                 len(self._rows[0]) if self._rows else await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
             )
-            columns = self.table.columns.values()
-            stored = [each.name for each in columns if not (each.is_generated and self.dialect.is_sqlite)]
-            names = tuple(self.dialect.name(name) for name in stored[:width])
+            names = tuple(self.dialect.name(name) for name in self._unnamed_columns()[:width])
         self._columns = [writable_column(self.source, self.table, name) for name in names]
         self.written = tuple(column.name for column in self._columns)
         if len(set(self.written)) < len(names) or any(len(row) != len(names) for row in self._rows or ()):
@@ -54,7 +53,7 @@ class InsertDerivation(Derivation):
             await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
             return
         expressions = {
-            self.dialect.read(self._typed(str(text), column))
+            self.dialect.read(self._typed(str(text), column), column)
             for row in self._rows
             for column, text in zip(self._columns, row, strict=True)
             if not text.is_constant and str(text).lower() != "default"
@@ -62,9 +61,17 @@ class InsertDerivation(Derivation):
         if expressions:
             await self.probe(f"SELECT * FROM (VALUES {', '.join(f'({each})' for each in expressions)}) AS v")
 
+    def _unnamed_columns(self) -> list[str]:
+        """Return the columns that get the values of an INSERT without a column list."""
+        return list(self.table.columns)
+
     def _typed(self, sql: str, column: Column) -> str:
-        """A VALUES list has one type for each column in PostgreSQL, and must have no affinity in SQLite."""
-        return f"+({sql})" if self.dialect.is_sqlite else self.dialect.assigned(sql, column)
+        """Return an expression as an item of a VALUES list, which has one type for each column."""
+        return self.dialect.assigned(sql, column)
+
+    def _asks_for_number(self, value: Value) -> bool:
+        """Whether the database replaces this value in a column that it numbers."""
+        return False
 
     async def count(self) -> int:
         if self._rows is not None:
@@ -80,21 +87,23 @@ class InsertDerivation(Derivation):
             items = [item for cell in cells if cell.sql for item in self.items(cell.column, cell.sql)]
             named = ", ".join(f"{item} AS remit_{index}" for index, item in enumerate([*items, "0"]))
             body = f"SELECT * FROM (WITH remit_source({names}) AS ({select}) SELECT {named} FROM remit_source) AS s"
+            bodies = [body]
             rows = [cells]
         else:
             has_unknown_source = self.passes_on_unknowns(self.statement.ctes)
             rows = [self._value_cells(row, defaults, has_unknown_source) for row in self._rows]
-            body = self._values_body(rows)
-        async with self.source.session.stream(f"{self.query(body)} LIMIT {limit}") as results:
-            async for result in results:
-                after = self._row(rows[int(result[-1])], defaults, iter(result))
-                collect(RowChange(self.table, () if is_slim else (object(),), None, after, self.written))
+            bodies = self._values_bodies(rows)
+        for body in bodies:
+            async with self.stream(f"{self.query(body)} LIMIT {limit}") as results:
+                async for result in results:
+                    after = self._row(rows[int(result[-1])], defaults, iter(result))
+                    collect(RowChange(self.table, () if is_slim else (object(),), None, after, self.written))
 
     async def _defaults(self) -> Row:
         defaults = await self.source.defaults([self.table.columns[name] for name in self.table.visible])
         for trigger in self.table.fired_by("insert"):
             for name, value in defaults.items():
-                if name not in self.written and not isinstance(value, Unknown) and trigger.mentions(name):
+                if name not in self.written and not isinstance(value, Unknown) and trigger.may_set(name):
                     default = self.table.columns[name].default or "NULL"
                     defaults[name] = Unknown(f"{default}, unless a trigger sets it")
         return {name: defaults[name] for name in self.table.visible}
@@ -112,25 +121,16 @@ class InsertDerivation(Derivation):
             for column, text in zip(self._columns, row, strict=True)
         ]
 
-    def _values_body(self, rows: Sequence[Sequence[Cell]]) -> str:
-        """Every row has items for every column, so that they line up. `_row` skips those without SQL."""
+    def _values_bodies(self, rows: Sequence[Sequence[Cell]]) -> list[str]:
+        """Return queries of the rows. Every row has items for every column, and `_row` skips those without SQL."""
         listed = []
         for index, cells in enumerate(rows):
-            if self.dialect.is_sqlite:
-                items = [self._typed(cell.sql or "NULL", cell.column) for cell in cells]
-            else:
-                items = [item for cell in cells for item in self._items_or_nulls(cell)]
+            items = [item for cell in cells for item in self._items_or_nulls(cell)]
             listed.append(f"({', '.join([*items, str(index)])})")
-        selected = "*"
-        if self.dialect.is_sqlite:
-            converted = [self.dialect.assigned(f"column{n + 1}", column) for n, column in enumerate(self._columns)]
-            selected = ", ".join(
-                f"{item} AS remit_{n}" for n, item in enumerate([*converted, f"column{len(converted) + 1}"])
-            )
-        return f"SELECT {selected} FROM (VALUES {', '.join(listed)}) AS v"
+        return [f"SELECT * FROM (VALUES {', '.join(listed)}) AS v"]
 
     def _items_or_nulls(self, cell: Cell) -> list[str]:
-        return self.items(cell.column, cell.sql) if cell.sql else ["NULL"] * (1 + self.is_cut(cell.column))
+        return self.items(cell.column, cell.sql) if cell.sql else ["NULL"] * (1 + self.dialect.is_cut(cell.column))
 
     def _select_list(self) -> tuple[int, int]:
         """Return where the select list of the INSERT's query starts and ends."""
@@ -152,7 +152,7 @@ class InsertDerivation(Derivation):
         start, end = self._select_list()
         items = self._select_items()
         if not items:
-            if self.dialect.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names:
+            if self.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names:
                 raise Underivable("its query has values that are computed at the time of the write")
             cells = [Cell(column, f"c{index}") for index, column in enumerate(self._columns)]
             return str(select), [self.stamped_cell(cell, "the query's value", self._stamped) for cell in cells]
@@ -172,7 +172,7 @@ class InsertDerivation(Derivation):
             column = cell.column
             value = self.take(column, values) if cell.sql or self._rows is not None else None
             row[column.name] = value if cell.sql else cell.value
-            if row[column.name] is None and column.is_serial and self.dialect.is_sqlite:
+            if column.is_serial and self._asks_for_number(row[column.name]):
                 row[column.name] = Unknown("generated")
         for name in self.table.visible_key:  # each row's unknown key is a different one
             if isinstance(value := row[name], Unknown):
@@ -195,7 +195,7 @@ class UpsertDerivation(InsertDerivation):
         }
 
         def rewritten(text: Fragment) -> Fragment:
-            return tokenize(text.replacing(renamed), is_sqlite=self.dialect.is_sqlite) if text else text
+            return tokenize(text.replacing(renamed), self.dialect.kind) if text else text
 
         update = SearchDerivation(self.source, self.screened)
         update.assign([replace(each, value=rewritten(each.value)) for each in self._conflict.assignments])
@@ -262,11 +262,21 @@ class UpsertDerivation(InsertDerivation):
             await update.scan(collect, limit)
 
 
+class Derivations(Part):
+    """A database's derivation for each kind of statement."""
+
+    module = "derivation"
+    search: ClassVar[type[SearchDerivation]] = SearchDerivation
+    insert: ClassVar[type[InsertDerivation]] = InsertDerivation
+    upsert: ClassVar[type[InsertDerivation]] = UpsertDerivation
+
+
 async def derive(source: RowSource, screened: Screened) -> Derivation:
     """Return the derivation for a statement's kind."""
     statement = screened.statement
+    kinds = Derivations.of(source.dialect.kind)
     if statement.action != "insert":
-        return SearchDerivation(source, screened)
-    derivation = (InsertDerivation if statement.conflict is None else UpsertDerivation)(source, screened)
+        return kinds.search(source, screened)
+    derivation = (kinds.insert if statement.conflict is None else kinds.upsert)(source, screened)
     await derivation.name_columns()
     return derivation

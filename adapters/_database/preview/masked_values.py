@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.preview.prediction import Effect
+from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.privacy.masks import KEY_ROW
 from adapters._database.rows.catalog import Catalog, Table
 from adapters._database.rows.changes import Overlay, Row, RowChange, by_table, known, pick
@@ -59,7 +60,8 @@ async def page_salt(session: Session, changes: Sequence[RowChange]) -> str:
     """
     if not any(_masked(change.table) for change in changes):
         return ""
-    keys = await session.run(f"SELECT summary FROM {session.settings.marker} WHERE key = {literal(KEY_ROW)}")  # noqa: S608 - both are quoted
+    query = f'SELECT summary FROM {session.settings.marker} WHERE "key" = {literal(KEY_ROW)}'  # noqa: S608 - both are quoted
+    keys = await session.run(query)
     return hashlib.sha256(f"page {keys.rows}".encode()).hexdigest()
 
 
@@ -72,14 +74,9 @@ def _key(change: RowChange) -> tuple[str, ...] | None:
 
 
 async def _stored_rows(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> tuple[_Stored, str]:
-    """Return the values and the salt. SQLite's writer would lock the file, so an unrestricted reader is used there."""
-    is_sqlite = database.settings.is_sqlite
+    """Return the values and the salt."""
     stored: _Stored = {}
-    async with (database.reading if is_sqlite else database.writing)() as session:
-        if is_sqlite:
-            await session.driver.set_authorizer(None)
-        else:
-            await session.run("SET TRANSACTION READ ONLY")
+    async with WriteChecks.of(database.settings.kind).as_writer(database) as session:
         source = RowSource(session, catalog, sees_hidden=True)
         for table, group in by_table(changes).items():
             for match in await source.matching(table, table.visible_key, filter(None, map(_key, group))):

@@ -103,6 +103,8 @@ class Effect:
         found = dict.fromkeys(self.table.fired_by(self.action, self.written), self.table)
         if self.updated:
             found |= dict.fromkeys(self.table.fired_by("update", self.updated), self.table)
+        if self.table.has_silent_cascades:
+            return found
         for link in (*self.links, *self.cascade.blind):
             found |= dict.fromkeys(link.child.fired_by(link.action, link.written), link.child)
         # A foreign key can update a row just before the same statement deletes it.

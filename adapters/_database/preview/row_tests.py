@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any, Final
+from typing import Any
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, Unknown
@@ -14,8 +14,6 @@ from adapters._database.settings import quoted
 from adapters._database.statement.routine_code import tokens_of
 from remit import Rejected
 
-_TIMEOUT_MS: Final = 5000
-
 
 class UntestableRows(Exception):
     """An expression cannot be evaluated for some rows before they are written."""
@@ -23,27 +21,16 @@ class UntestableRows(Exception):
 
 async def attempt(source: RowSource, query: str) -> list[Any] | Rejected:
     """Run a query that can write nothing, and return its rows or its error. The transaction goes on after either."""
-    session = source.session
-    if not source.dialect.is_sqlite:
-        await session.run("SAVEPOINT remit_attempt")
-        await session.run(
-            "SELECT set_config('transaction_read_only', 'on', true), "
-            f"set_config('statement_timeout', '{_TIMEOUT_MS}', true)"
-        )
-    result: list[Any] | Rejected
-    try:
-        result = (await session.run(query)).rows
-    except Rejected as error:
-        result = error
-    if not source.dialect.is_sqlite:
-        await session.run("ROLLBACK TO SAVEPOINT remit_attempt")
-        await session.run("RELEASE SAVEPOINT remit_attempt")
-    return result
+    async with source.dialect.isolated(source.session):
+        try:
+            return (await source.session.run(query)).rows
+        except Rejected as error:
+            return error
 
 
 def columns_in(source: RowSource, table: Table, expression: str) -> list[str]:
     """Return the columns that an expression may use. A mention of the whole row uses all of them."""
-    text = tokens_of(expression, is_sqlite=source.dialect.is_sqlite)
+    text = tokens_of(expression, source.dialect.kind)
     if (table.name, "*") in {(text.tokens[index].text, text.at(index + 2)) for index in range(len(text))}:
         return list(table.columns)
     return [name for name in table.columns if source.dialect.name(name) in text.names]

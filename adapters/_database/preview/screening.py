@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass
+from typing import ClassVar
 
-from adapters._database.preview.application_functions import objection
+from adapters._database.parts import Part
 from adapters._database.privacy.masks import refuse_pseudonyms
-from adapters._database.rows.catalog import SYSTEM_SCHEMAS, Column, Name, Table
+from adapters._database.rows.catalog import Column, Name, Table
 from adapters._database.rows.source import RowSource
-from adapters._database.statement.clauses import Malformed, Statement, parse
+from adapters._database.statement.clauses import Malformed, Statement
 from adapters._database.statement.routine_code import references
 from adapters._database.statement.text import Fragment
 from remit import Rejected
@@ -34,25 +35,58 @@ class Screened:
         return list(dict.fromkeys([*own, *tables]))
 
 
+class StatementChecks(Part):
+    """The steps of `screen` that differ between databases."""
+
+    module = "statement_checks"
+    explain: ClassVar[str] = "EXPLAIN"
+    reader_errors: ClassVar[tuple[str, ...]] = ("permission_denied",)
+    """The codes that the reader gets for explaining a valid write."""
+
+    def __init__(self, source: RowSource) -> None:
+        self.source = source
+
+    async def parse(self, sql: str) -> Statement:
+        """Divide a statement into its clauses. Raises Rejected."""
+        return await asyncio.to_thread(self.source.dialect.parse, sql)
+
+    async def compile(self, sql: str) -> None:
+        """Raises Rejected with the database's own message for bad SQL. It runs nothing."""
+        try:
+            await self.source.session.run(f"{self.explain} {sql}")
+        except Rejected as error:
+            if error.code not in self.reader_errors:
+                raise
+
+    async def objection(self, function: str, *, only_selects_rows: bool) -> str:
+        """Return why a write cannot call a function that the catalog calls unsafe. Empty if it can after all."""
+        return "may write, or read more than a preview can"
+
+    def may_use_unchecked(self, text: Fragment, hidden: Set[str]) -> bool:
+        """Whether a statement may use these left-out columns in a way that the database does not check."""
+        return False
+
+
 async def screen(source: RowSource, sql: str) -> Screened:
     """Parse and check a statement. Raises Rejected."""
+    checks = StatementChecks.of(source.dialect.kind)(source)
     try:
-        statement = await asyncio.to_thread(parse, sql, is_sqlite=source.dialect.is_sqlite)
+        statement = await checks.parse(sql)
     except Malformed:
-        await _compile(source, sql)
+        await checks.compile(sql)
         raise
     refuse_pseudonyms(source.session.settings, statement.sql)
     resolved = await source.catalog.resolve(source.session, statement.text.qualified_names())
     mentioned = {given: await source.table(name) for given, name in resolved.items()}
     table = mentioned.get((statement.schema, statement.table))
-    await _require_safe_functions(source, statement, mentioned)
+    await _require_safe_functions(checks, statement, mentioned)
     if table is not None:
         _require_writable(statement, table)
-    await _compile(source, statement.sql)
+    await checks.compile(statement.sql)
     if table is None:
         raise Rejected("invalid_sql", f"The table {statement.table} does not exist.")
     screened = Screened(statement, table, mentioned)
-    _require_no_way_around_grants(source, screened)
+    _require_no_way_around_grants(checks, screened)
     return screened
 
 
@@ -76,20 +110,6 @@ def require_assignable(table: Table, column: Column, value: Fragment | None, *, 
         raise Rejected("left_out", f"{subject} and identifies the row, so it cannot be changed.")
 
 
-async def _compile(source: RowSource, sql: str) -> None:
-    """Get the database's own message for bad SQL. It checks the reader's rights last, and runs nothing."""
-    is_sqlite = source.dialect.is_sqlite
-    if not is_sqlite:
-        await source.session.run("SAVEPOINT remit_compile")
-    try:
-        await source.session.run(f"EXPLAIN {'QUERY PLAN ' if is_sqlite else ''}{sql}")
-    except Rejected as error:
-        if error.code != "permission_denied":
-            raise
-    if not is_sqlite:
-        await source.session.run("ROLLBACK TO SAVEPOINT remit_compile")
-
-
 def _require_writable(statement: Statement, table: Table) -> None:
     verb = statement.action.upper()
     if not table.visible:
@@ -107,8 +127,10 @@ def _require_writable(statement: Statement, table: Table) -> None:
             raise Rejected("unsupported_table", message)
 
 
-async def _require_safe_functions(source: RowSource, statement: Statement, mentioned: Mapping[Name, Table]) -> None:
-    """PostgreSQL also reads `x.name` as the call `name(x)`."""
+async def _require_safe_functions(
+    checks: StatementChecks, statement: Statement, mentioned: Mapping[Name, Table]
+) -> None:
+    """Refuse the functions that may write. A database may also read `x.name` as the call `name(x)`."""
     columns = {name for table in mentioned.values() for name in table.columns}
     calls = statement.text.calls
     if statement.columns is not None and sum(token.text == statement.table for token in statement.text.tokens) == 1:
@@ -121,9 +143,9 @@ async def _require_safe_functions(source: RowSource, statement: Statement, menti
     views = [table for table in mentioned.values() if table.kind == "view"]
     elsewhere = Counter(token.text for token in statement.text.tokens)
     elsewhere.subtract(token.text for token in statement.where.tokens)
-    for name in await source.catalog.unsafe_functions(source.session, calls, fields, views):
+    for name in await checks.source.catalog.unsafe_functions(checks.source.session, calls, fields, views):
         only_selects_rows = not views and not elsewhere[name]
-        if reason := await objection(source, name, only_selects_rows=only_selects_rows):
+        if reason := await checks.objection(name, only_selects_rows=only_selects_rows):
             raise Rejected(
                 "unsafe_function",
                 f"The function {name} {reason}, so a write cannot call it, also not through a view. "
@@ -132,17 +154,13 @@ async def _require_safe_functions(source: RowSource, statement: Statement, menti
             )
 
 
-def _require_no_way_around_grants(source: RowSource, screened: Screened) -> None:
+def _require_no_way_around_grants(checks: StatementChecks, screened: Screened) -> None:
     """Refuse the uses of left-out data that running the statement's expressions as the reader would not show."""
     statement = screened.statement
     for table in screened.mentioned.values():
-        if table.schema in SYSTEM_SCHEMAS:
+        if table.schema in checks.source.dialect.system_schemas:
             raise Rejected("unsupported_table", f"A write cannot use the system table {table.label}.")
-        hidden = {source.dialect.name(name) for name in table.hidden}
+        hidden = {checks.source.dialect.name(name) for name in table.hidden}
         is_conflict_target = statement.conflict is not None and bool(hidden & statement.conflict.target.names)
-        # SQLite does not ask its authorizer about the columns that a join compares by name.
-        named = statement.text.names | {token.text.lower() for token in statement.text.tokens if token.kind == "string"}
-        words = statement.text.words
-        is_joined = bool(hidden) and ("natural" in words or ("using" in words and bool(hidden & named)))
-        if is_conflict_target or (source.dialect.is_sqlite and is_joined):
+        if is_conflict_target or checks.may_use_unchecked(statement.text, hidden):
             raise Rejected("left_out", f"The statement may use a column of {table.label} that is left out.")

@@ -19,7 +19,9 @@ _WHOLE_ROW: Final = "*"
 
 def settable_columns(dialect: Dialect, table: Table, trigger: Trigger, action: Action) -> set[str]:
     """Return the columns in which a trigger may store another value than the statement gives."""
-    text = tokens_of(trigger.code, is_sqlite=dialect.is_sqlite)
+    if trigger.assigns is not None:
+        return {name for name in table.columns if trigger.may_set(name)}
+    text = tokens_of(trigger.code, dialect.kind)
     if trigger.is_before_row and "begin" not in text.words:  # compiled triggers get their columns as arguments
         return {name for name in table.columns if trigger.mentions(name)}
     names: set[str] = set()
@@ -31,9 +33,9 @@ def settable_columns(dialect: Dialect, table: Table, trigger: Trigger, action: A
     return {name for name in table.columns if dialect.name(name) in names or _WHOLE_ROW in names}
 
 
-def certain_assignment(trigger: Trigger, action: Action, column: str) -> Fragment | None:
+def certain_assignment(dialect: Dialect, trigger: Trigger, action: Action, column: str) -> Fragment | None:
     """Return the expression that a trigger always assigns to a column, if it assigns no other."""
-    text = tokens_of(trigger.code)
+    text = tokens_of(trigger.code, dialect.kind)
     places = [
         (index, reach)
         for index, reach in reachable(text, action)
@@ -75,7 +77,7 @@ def _updated_columns(rest: Fragment, table: str) -> Iterator[str]:
 
 def skips_row(dialect: Dialect, trigger: Trigger, action: Action) -> Reach:
     """Return whether a trigger keeps the database from changing the row, without an error."""
-    text = tokens_of(trigger.code, is_sqlite=dialect.is_sqlite)
+    text = tokens_of(trigger.code, dialect.kind)
     unchanged = {"insert": "old", "update": "old", "delete": "new"}[action]
     found = [Reach.NEVER]
     for index, reach in reachable(text, action):

@@ -2,110 +2,38 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable
-from dataclasses import replace
+from abc import abstractmethod
+from contextlib import AbstractAsyncContextManager, nullcontext
 
 from adapters._database.connection.client import Database
-from adapters._database.preview.constraints import doubtful_checks
-from adapters._database.preview.prediction import Effect, Mode
-from adapters._database.preview.session_values import null_from_session
-from adapters._database.preview.write_policies import filter_notes, judge, missing_policy
-from adapters._database.preview.writer_rights import Gap, WriterRights
+from adapters._database.connection.session import Session
+from adapters._database.parts import Part
+from adapters._database.preview.prediction import Effect
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import RowChange
 from adapters._database.rows.source import RowSource
-from adapters._database.statement.clauses import Action
-from remit import Rejected
 
 
-class WriteChecks:
+class WriteChecks(Part):
     """Checks the statements of one call. Call its methods before `Effect.add_to`."""
+
+    module = "write_checks"
 
     def __init__(self, database: Database, source: RowSource) -> None:
         self._database = database
         self._source = source
-        self._rights = WriterRights(source)
+
+    def explaining_errors(self) -> AbstractAsyncContextManager[None]:
+        """Return a block that corrects an error which wrongly blames the statement."""
+        return nullcontext()
 
     async def require_allowed(self, effect: Effect) -> None:
         """Raises Rejected if the write is certain to be refused. What is uncertain goes into the effect's warnings."""
-        effect.notes += filter_notes(effect.screened.read_tables)
-        if effect.rows and (refusal := missing_policy(self._source, effect.table, effect.action)):
-            raise Rejected("permission_denied", refusal)
-        gaps = await self._gaps(effect)
-        for gap in gaps:
-            if gap.is_certain:
-                raise Rejected("permission_denied", str(gap))
-        if gaps:
-            effect.warnings.append(f"The write may fail. {gaps[0]}")
-        if effect.rows and (null := await self._null(effect.table, effect.action, effect.written)):
-            raise Rejected("constraint_violated", null)
-        await self._require_policies(effect, [each for each in effect.changes if not each.cause], is_cascade=False)
-        await self._require_policies(effect, [each for each in effect.changes if each.cause], is_cascade=True)
-        effect.notes += await doubtful_checks(self._source, effect.changes)
-
-    async def _null(self, table: Table, action: Action, columns: Collection[str]) -> str:
-        return await null_from_session(self._database, self._source, table, action, columns)
-
-    async def _require_policies(self, effect: Effect, rows: Iterable[RowChange], *, is_cascade: bool) -> None:
-        for (table, _), changes in _grouped(rows).items():
-            verdict = await judge(self._database, self._source, table, changes, is_cascade=is_cascade)
-            if verdict.refusal and verdict.reads_tables and not self._source.overlay.is_empty:
-                effect.warnings.append(
-                    f"The write may fail, unless an earlier statement prevents it. {verdict.refusal}"
-                )
-            elif verdict.refusal:
-                raise Rejected("permission_denied", verdict.refusal)
-            elif not verdict.is_tested or (effect.mode is not Mode.LISTED and table.conditions(effect.action)):
-                effect.notes.append(_untested(table, "write"))
-
-    async def _gaps(self, effect: Effect) -> list[Gap]:
-        own = await self._rights.for_change(effect.table, effect.action, effect.written)
-        gaps = [replace(gap, is_certain=gap.is_certain and effect.rows > 0) for gap in own]
-        gaps += await self._rights.for_text(
-            effect.screened.statement.text, [effect.table, *effect.screened.read_tables]
-        )
-        if effect.updated:
-            on_conflict = await self._rights.for_change(effect.table, "update", effect.updated)
-            gaps += [replace(gap, is_certain=False) for gap in on_conflict]
-        caused = [change for change in effect.changes if change.cause]
-        for table, action, columns in dict.fromkeys((each.table, each.action, each.written) for each in caused):
-            gaps += await self._rights.for_cascade(table, action, columns)
-        return gaps
 
     async def undo_obstacles(self, effect: Effect) -> dict[Table, str]:
         """Return why the writer could not reverse the changes to each table."""
-        if effect.mode is not Mode.LISTED:
-            return {}
-        found: dict[Table, str] = {}
-        for (table, action), changes in _grouped(map(_reversed, effect.changes)).items():
-            columns = {name: None for change in changes for name in change.written}
-            if gaps := await self._rights.for_change(table, action, columns):
-                found.setdefault(table, f"An undo {'would' if gaps[0].is_certain else 'might'} fail. {gaps[0]}")
-                continue
-            verdict = await judge(self._database, self._source, table, changes)
-            if refusal := verdict.refusal or await self._null(table, action, columns):
-                found.setdefault(table, f"An undo would fail. {refusal}")
-            elif not verdict.is_tested:
-                effect.notes.append(_untested(table, "undo"))
-        return found
+        return {}
 
-
-def _untested(table: Table, subject: str) -> str:
-    return f"Remit could not test the row security of {table.label} on every row, so it may still refuse the {subject}."
-
-
-def _reversed(change: RowChange) -> RowChange:
-    written = change.written
-    if change.after is None:
-        written = tuple(name for name, column in change.table.columns.items() if not column.is_generated)
-    elif change.before is None:
-        written = ()
-    return replace(change, before=change.after, after=change.before, written=written)
-
-
-def _grouped(changes: Iterable[RowChange]) -> dict[tuple[Table, Action], list[RowChange]]:
-    groups = defaultdict(list)
-    for change in changes:
-        groups[change.table, change.action].append(change)
-    return groups
+    @classmethod
+    @abstractmethod
+    def as_writer(cls, database: Database) -> AbstractAsyncContextManager[Session]:
+        """Open a transaction that reads what the writer can, and is never committed."""

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import re
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Final, Literal
+from typing import Final, Literal, Self
 
+from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.parts import Part
 from adapters._database.privacy.secret_names import is_unreviewed_secret
 from adapters._database.settings import Settings, quoted
 from adapters._database.statement.clauses import Action
 
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
-SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
-_DOCUMENT_TYPES: Final = ("json", "jsonb", "bytea", "uuid", "text[]", "character varying[]", "BLOB")
+_DOCUMENT_TYPES: Final = ("json", "jsonb", "bytea", "uuid", "text[]", "character varying[]", "BLOB", "blob")
 _CLOCK: Final = (
     r"(?:(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone)\b"
     r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"
@@ -39,7 +40,7 @@ class Column:
     """A column.
 
     Attributes:
-        type: PostgreSQL's declared type, or SQLite's affinity.
+        type: The declared type, or the affinity where columns have only that.
         base: The type without its length and domain.
         default: The SQL of its default, or an empty string.
         is_serial: The database numbers it.
@@ -47,6 +48,8 @@ class Column:
         closed_schemas: The schemas of its type on which the writer has no USAGE.
         is_masked: It is left out, but approvers see its values.
         is_unreviewed: It looks secret and setup has not seen it, so its stored values are shown to nobody.
+        on_update: The expression that the database stores whenever another column changes.
+        collation: Its collation, where a value must name it to be compared as the column is.
     """
 
     name: str
@@ -62,6 +65,8 @@ class Column:
     closed_schemas: Collection[str] = ()
     is_masked: bool = False
     is_unreviewed: bool = False
+    on_update: str = ""
+    collation: str = ""
 
 
 @dataclass(frozen=True)
@@ -107,8 +112,9 @@ class Trigger:
         called_code: The source of everything that it runs, through any depth of function calls.
         is_instead: It is a rule that replaces the statement.
         is_conditional: It is a rule, or a trigger with WHEN, for some rows only.
-        is_before_row: It is a PostgreSQL trigger that runs before each row is written, and so can change or skip it.
+        is_before_row: It runs before each row is written, and so can change or skip it.
         function: The OID of a PostgreSQL trigger's function.
+        assigns: The only columns of its row that it can set, in lower case. None if the catalog cannot tell.
     """
 
     name: str
@@ -121,11 +127,13 @@ class Trigger:
     is_conditional: bool = False
     is_before_row: bool = False
     function: int = 0
+    assigns: frozenset[str] | None = None
 
     @cached_property
     def stamps(self) -> frozenset[str]:
         """The names, in lower case, that it sets to the time or to the next version number."""
-        return frozenset(name.lower() for condition, name in _STAMP.findall(self.code) if not condition)
+        names = (name.lower() for condition, name in _STAMP.findall(self.code) if not condition)
+        return frozenset(filter(self.may_set, names))
 
     @cached_property
     def deletes_from(self) -> frozenset[str]:
@@ -144,6 +152,12 @@ class Trigger:
     def mentions(self, name: str) -> bool:
         """Whether its code contains this name."""
         return re.search(rf"(?<!\w){re.escape(name)}(?!\w)", self.code, re.I) is not None
+
+    def may_set(self, column: str) -> bool:
+        """Whether it may store a value in this column of the row that fires it."""
+        if self.assigns is None:
+            return self.mentions(column)
+        return column.lower() in self.assigns
 
     def inserts_into(self, table: str) -> bool:
         """Whether it has an INSERT for this table."""
@@ -176,6 +190,7 @@ class Table:
         is_inherited: Other tables inherit from it, so its keys do not cover all the rows that it shows.
         heirs: The quoted names of those tables.
         replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
+        has_silent_cascades: A change that a foreign key makes to it fires no triggers.
     """
 
     schema: str
@@ -194,6 +209,7 @@ class Table:
     is_inherited: bool = False
     heirs: tuple[str, ...] = ()
     replaces_rows: bool = False
+    has_silent_cascades: bool = False
     checks: tuple[Check, ...] = ()
     expression_indexes: tuple[ExpressionIndex, ...] = ()
     policies: Mapping[str, str] = field(default_factory=dict)
@@ -262,16 +278,23 @@ def _with_privacy(table: Table, settings: Settings) -> Table:
     return replace(table, columns=columns)
 
 
-class Catalog(ABC):
+class Catalog(Part):
     """Loads tables on first use. It lives for one preview or write, so a changed schema is noticed.
 
     Attributes:
         writer: The name of the writer's role, if the database has roles.
     """
 
+    module = "catalog"
+
     def __init__(self, writer: str = "") -> None:
         self.writer = writer
         self._tables: dict[Name, Table] = {}
+
+    @classmethod
+    @abstractmethod
+    async def open(cls, database: Database) -> Self:
+        """Return an empty catalog. Call it outside a transaction."""
 
     def loaded(self) -> list[Table]:
         """Return the tables that have been used so far."""

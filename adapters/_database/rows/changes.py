@@ -84,7 +84,8 @@ def by_table(changes: Iterable[RowChange]) -> dict[Table, list[RowChange]]:
 
 def triggers_of(changes: Iterable[RowChange]) -> dict[Trigger, Table]:
     """Return the triggers and rules that these changes fire."""
-    events = dict.fromkeys((change.table, change.action, change.written) for change in changes)
+    firing = (change for change in changes if not (change.cause and change.table.has_silent_cascades))
+    events = dict.fromkeys((change.table, change.action, change.written) for change in firing)
     return {trigger: table for table, action, written in events for trigger in table.fired_by(action, written)}
 
 
@@ -195,4 +196,7 @@ def _maintained(table: Table, action: Action, written: Sequence[str]) -> dict[st
     stamped = table.stamped(table.fired_by(action, written))
     found = {name: Unknown(f"set by trigger {trigger.name}") for name, trigger in stamped.items()}
     found |= {name: Unknown("generated") for name, column in table.columns.items() if column.is_generated}
+    for name, column in table.columns.items():
+        if column.on_update and name not in written:
+            found[name] = Unknown(column.on_update)
     return {name: value for name, value in found.items() if name in table.visible and name not in table.key}

@@ -8,7 +8,6 @@ from typing import Any, Final
 from adapters._database.rows.catalog import Table, Trigger
 from adapters._database.rows.changes import Row, Unknown, Value, pick
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.geometry import as_coordinates
 from remit import ChangeAction, Fact
 
 PARTS_MAX: Final = 8
@@ -25,8 +24,6 @@ def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: in
         text: object = f"<known only at the write: {value.description}>"
     elif table.columns[name].is_unreviewed:
         text = "<left out>"
-    elif not dialect.is_sqlite and table.columns[name].base.endswith(("geometry", "geography")):
-        text = as_coordinates(value)
     else:
         text = dialect.show(value, table.columns[name])
     return shortened(text, chars_max)

@@ -3,41 +3,44 @@
 from __future__ import annotations
 
 import re
+from abc import abstractmethod
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
-import psycopg
-
+from adapters._database.parts import Part
 from adapters._database.rows.catalog import Table
 from remit import Rejected
 
 
+class HiddenErrors(Part):
+    """Knows which parts of a database's messages can quote a value."""
+
+    module = "hidden_errors"
+
+    @abstractmethod
+    def cleaned(self, error: Rejected, tables: Collection[Table]) -> str:
+        """Return the message without those parts."""
+
+
+def trigger_message(text: str, tables: Collection[Table]) -> str:
+    """Return a trigger's message only if it is a constant in its code."""
+    if any(text.replace("'", "''") in trigger.code for table in tables for trigger in table.triggers):
+        return text
+    return "A trigger failed. Its message is withheld, because it may quote a left-out column."
+
+
+def without_quotations(text: str) -> str:
+    """Remove everything between the first and the last quotation mark."""
+    return re.sub(r"([\"']).*\1", r"\1…\1", text, flags=re.S)
+
+
 @contextmanager
-def without_hidden_values(tables: Collection[Table]) -> Iterator[None]:
+def without_hidden_values(tables: Collection[Table], kind: str = "") -> Iterator[None]:
     """Withhold the parts of a message that can quote a value, if one of these tables has a left-out column."""
     try:
         yield
     except Rejected as error:
         if not any(table.hidden for table in tables) or error.__cause__ is None:
             raise
-        raise Rejected(error.code, _cleaned(error, tables)) from None
-
-
-def _cleaned(error: Rejected, tables: Collection[Table]) -> str:
-    cause = error.__cause__
-    is_postgresql = isinstance(cause, psycopg.Error)
-    text = (cause.diag.message_primary or "") if isinstance(cause, psycopg.Error) else error.message
-    is_from_trigger = error.code == "refused_by_trigger"
-    if isinstance(cause, psycopg.Error):
-        is_constraint = bool(cause.diag.table_name) and cause.diag.source_function != "exec_stmt_raise"
-        is_from_trigger = "function" in (cause.diag.context or "") and not is_constraint
-    if is_from_trigger:
-        is_constant = any(text.replace("'", "''") in trigger.code for table in tables for trigger in table.triggers)
-        return (
-            text
-            if is_constant
-            else "A trigger failed. Its message is withheld, because it may quote a left-out column."
-        )
-    if error.code == "invalid_value" or not is_postgresql:
-        return re.sub(r"([\"']).*\1", r"\1…\1", text, flags=re.S)
-    return error.message
+        kind = kind or ("postgresql" if "psycopg" in type(error.__cause__).__module__ else "sqlite")
+        raise Rejected(error.code, HiddenErrors.of(kind)().cleaned(error, tables)) from None

@@ -7,19 +7,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
-from adapters._database.postgresql.catalog import PostgresqlCatalog
 from adapters._database.rows.catalog import Catalog, Column, Name, Table
 from adapters._database.rows.changes import Budget, Identifier, Overlay, Row, RowId, Unknown, known, pick
-from adapters._database.rows.dialect import Dialect, PostgresqlDialect, SqliteDialect, column_list
+from adapters._database.rows.dialect import Dialect, column_list
 from adapters._database.settings import quoted
-from adapters._database.sqlite.catalog import SqliteCatalog
 from adapters._database.statement.text import tokenize
-
-_ROLES: WeakKeyDictionary[Database, tuple[str, str]] = WeakKeyDictionary()
 
 
 class TooManyRows(Exception):
@@ -36,15 +31,7 @@ class Match(NamedTuple):
 
 async def open_catalog(database: Database) -> Catalog:
     """Return an empty catalog. Call it outside a transaction."""
-    if database.settings.is_sqlite:
-        return SqliteCatalog()
-    if database not in _ROLES:  # behind a pooler, a login's name need not be its role's
-        roles = []
-        for transaction in (database.reading, database.writing):
-            async with transaction() as session:
-                roles.append((await session.run("SELECT current_user")).rows[0][0])
-        _ROLES[database] = (roles[0], roles[1])
-    return PostgresqlCatalog(*_ROLES[database])
+    return await Catalog.of(database.settings.kind).open(database)
 
 
 @dataclass
@@ -55,6 +42,7 @@ class RowSource:
         sees_hidden: It runs as the writer, and its rows have all columns.
         locks: It locks the rows that it reads.
         finds_patterns: The rows are read for a page, which sums up even those that are too many to keep.
+        evaluates: The rows are read to be written by key, so even expressions such as `now()` get their values.
     """
 
     session: Session
@@ -64,9 +52,10 @@ class RowSource:
     locks: bool = False
     budget: Budget = field(default_factory=Budget)
     finds_patterns: bool = False
+    evaluates: bool = False
 
     def __post_init__(self) -> None:
-        self.dialect: Dialect = SqliteDialect() if self.session.settings.is_sqlite else PostgresqlDialect()
+        self.dialect = Dialect.of(self.session.settings.kind)()
 
     async def table(self, name: Name) -> Table:
         """Return a table by its exact name."""
@@ -80,39 +69,30 @@ class RowSource:
         """Return the columns that identify its rows, if any."""
         return table.key if self.sees_hidden and "select" in table.rights else table.visible_key
 
-    def select_list(self, columns: Iterable[str], alias: str = "") -> list[str]:
+    def select_list(self, table: Table, columns: Iterable[str], alias: str = "") -> list[str]:
         """Return the expressions whose results `decode` takes."""
-        return [self.dialect.read(column_list([name], alias)) for name in columns]
+        return [self.dialect.read(column_list([name], alias), table.columns[name]) for name in columns]
 
     def decode(self, columns: Sequence[str], values: Sequence[Any]) -> Row:
         """Make a row of the first values of a result."""
         return dict(zip(columns, map(self.dialect.decode, values), strict=False))
 
     def lock(self, table: Table, alias: str) -> str:
-        """Return the clause that locks a query's rows. SQLite's writer already holds the only lock."""
-        can_lock = self.locks and not self.dialect.is_sqlite and table.can_lock
-        return f" FOR UPDATE OF {alias}" if can_lock else ""
+        """Return the clause that locks a query's rows."""
+        return self.dialect.lock(alias) if self.locks and table.can_lock else ""
 
     def listed(self, table: Table, rows: Collection[Row], prefix: str = "", *, names: Sequence[str] = ()) -> str:
         """Return a query of these rows, in which unknown values are null and `remit_row` is the position."""
         names = names or table.visible
         columns = [table.columns[name] for name in names]
         values = [[_stored(row[name]) for name in names] for row in rows]
-        listed = ", ".join(
-            f"({', '.join(map(self.dialect.literal, row, columns))}, {index})" for index, row in enumerate(values)
-        )
+        listed = self.dialect.numbered(columns, values)
         items = [
-            f"{self._with_affinity(f'column{index + 1}', column, [row[index] for row in values])} "
+            f"{self.dialect.comparable(f'column{index + 1}', column, [row[index] for row in values])} "
             f"AS {quoted(prefix + column.name)}"
             for index, column in enumerate(columns)
         ]
-        return f"SELECT {', '.join(items)}, column{len(names) + 1} AS remit_row FROM (VALUES {listed}) AS v"
-
-    def _with_affinity(self, sql: str, column: Column, values: Sequence[str | None]) -> str:
-        """SQLite compares `id = '5'` by the column's affinity, which a VALUES list has only through a cast."""
-        classes = {value[0] for value in values if value} if self.dialect.is_sqlite else {""}
-        kept = {"INTEGER": {"i"}, "NUMERIC": {"i", "r"}, "REAL": {"r"}, "TEXT": {"t"}}.get(column.type)
-        return f"CAST({sql} AS {column.type})" if kept and classes <= kept else sql
+        return f"SELECT {', '.join(items)}, column{len(names) + 1} AS remit_row FROM ({listed}) AS v"
 
     def overlaid(self, table: Table, *, is_numbered: bool = False) -> str:
         """Return a query of the table's visible columns after the overlay's changes."""
@@ -125,9 +105,9 @@ class RowSource:
         removed = [each for each in map(known, self.overlay.removed[table.root]) if each and len(each) == len(key)]
         if not removed:
             return query
-        # The condition is outside the union, so that PostgreSQL can still use the table's indexes in a join.
-        keys = self.dialect.values([table.columns[name] for name in key], removed)
-        return f"{query} WHERE remit_row >= 0 OR (({column_list(key)}) IN ({keys})) IS NOT TRUE"
+        # The condition is outside the union, so that the database can still use the table's indexes in a join.
+        is_removed = self.dialect.among([table.columns[name] for name in key], removed)
+        return f"{query} WHERE remit_row >= 0 OR ({is_removed}) IS NOT TRUE"
 
     async def matching(
         self,
@@ -148,15 +128,14 @@ class RowSource:
         if not wanted:
             return []
         types = types or [table.columns[name] for name in columns]
-        listed = ", ".join(
-            f"({index}, {', '.join(map(self.dialect.literal, values, types))})" for index, values in enumerate(wanted)
-        )
+        listed = self.dialect.numbered(types, wanted)
         names = self.columns(table)
         removed = self.overlay.removed[table.root]
-        condition = " AND ".join(f"t.{quoted(name)} = v.column{index + 2}" for index, name in enumerate(columns))
+        condition = " AND ".join(f"t.{quoted(name)} = v.column{index + 1}" for index, name in enumerate(columns))
+        only = "ONLY " if is_only and table.is_inherited else ""
         query = (
-            f"SELECT {', '.join(self.select_list(names, 't'))}, v.column1 FROM (VALUES {listed}) AS v "
-            f"JOIN {'ONLY ' if is_only and table.is_inherited else ''}{table.sql} AS t ON {condition}"
+            f"SELECT {', '.join(self.select_list(table, names, 't'))}, v.column{len(columns) + 1} FROM ({listed}) AS v "
+            f"{self.dialect.lookup_join} {only}{table.sql} AS t ON {condition}"
         )
         limit = max(budget.rows, 0) + 1 if budget else limit
         query += "" if limit is None else f" LIMIT {limit + len(removed)}"
@@ -189,19 +168,17 @@ class RowSource:
         found: dict[str, str | Unknown | None] = {}
         constants = []
         for column in columns:
-            text = tokenize(column.default, is_sqlite=self.dialect.is_sqlite)
+            text = tokenize(column.default, self.dialect.kind)
             if column.is_generated or column.is_serial or "nextval" in text.calls:
                 found[column.name] = Unknown("generated")
-            elif text.calls or self.dialect.varies(text, column):
+            elif self.dialect.is_computed_default(text, column):
                 found[column.name] = Unknown(column.default)
-            elif self.dialect.is_sqlite and len(text) == 1 and not text.is_constant:
-                found[column.name] = Unknown(column.default)  # SQLite takes a bare name as a string
             elif text:
                 constants.append(column)
             else:
                 found[column.name] = None
         if constants:
-            items = (self.dialect.read(self.dialect.assigned(column.default, column)) for column in constants)
+            items = (self.dialect.read(self.dialect.assigned(column.default, column), column) for column in constants)
             result = await self.session.run(f"SELECT {', '.join(items)}")
             found |= self.decode([column.name for column in constants], result.rows[0])
         return found

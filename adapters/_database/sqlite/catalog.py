@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from itertools import groupby
-from typing import Final
+from typing import Final, Self
 
+from adapters._database.connection.client import Database
 from adapters._database.connection.session import Row, Session
 from adapters._database.rows.catalog import Catalog, Check, Column, ExpressionIndex, ForeignKey, Name, Table, Trigger
 from adapters._database.settings import SQLITE_SCHEMA, quoted
@@ -47,6 +48,10 @@ class SqliteCatalog(Catalog):
     def __init__(self) -> None:
         super().__init__()
         self._known: dict[str, Row] = {}
+
+    @classmethod
+    async def open(cls, database: Database) -> Self:
+        return cls()
 
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         known = await self._relations(session)
@@ -145,7 +150,7 @@ def _bracketed(text: Fragment) -> Fragment:
 
 def _checks(definition: str) -> tuple[Check, ...]:
     """Rows that are not stored lack their columns' collations, so a constraint on such a column is not testable."""
-    text = tokens_of(definition, is_sqlite=True)
+    text = tokens_of(definition, "sqlite")
     parts = _bracketed(text[text.find("(") :]).split()
     collated = {fold(part.tokens[0].text) for part in parts if part.find("collate") < len(part)}
     checks = []
@@ -158,13 +163,13 @@ def _checks(definition: str) -> tuple[Check, ...]:
 
 
 def _expression_index(name: str, definition: str) -> ExpressionIndex:
-    text = tokenize(definition, is_sqlite=True)
+    text = tokenize(definition, "sqlite")
     keys = [key[: key.find("asc", "desc")] for key in _bracketed(text[text.find("(") :]).split()]
     return ExpressionIndex(name, tuple(map(str, keys)), str(text[text.find("where") + 1 :]) or "true")
 
 
 def _trigger(name: str, definition: str, columns: Collection[str]) -> Trigger:
-    text = tokenize(definition, is_sqlite=True)
+    text = tokenize(definition, "sqlite")
     event = text.find(*ACTIONS)
     table = text.find("on", start=event)
     watched = text[event + 2 : table].names

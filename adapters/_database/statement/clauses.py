@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
@@ -11,10 +12,10 @@ from remit import Rejected
 
 Action = Literal["insert", "update", "delete"]
 ACTIONS: Final[tuple[Action, ...]] = ("insert", "update", "delete")
-_EMPTY: Final = Fragment("", ())
-_QUERY_WORDS: Final = ("select", "with", "values", "table", "(")
+EMPTY: Final = Fragment("", ())
+QUERY_WORDS: Final = ("select", "with", "values", "table", "(")
 _AFTER_TABLE: Final = ("set", "where", "using", "default", "overriding", "indexed", "not", "order", "limit")
-_ADVICE: Final = {
+ADVICE: Final = {
     **dict.fromkeys(("select", "explain", "show"), "Use the query tool to read."),
     "merge": "Write it as INSERT, UPDATE and DELETE statements, or as INSERT ... ON CONFLICT.",
     "replace": "It deletes rows without showing them. Use INSERT ... ON CONFLICT DO UPDATE.",
@@ -50,7 +51,7 @@ class Assignment:
 
     column: str
     value: Fragment
-    part: Fragment = _EMPTY
+    part: Fragment = EMPTY
     position: tuple[int, int] | None = None
 
     @property
@@ -67,9 +68,9 @@ class Assignment:
 class OnConflict:
     """An ON CONFLICT clause. It does nothing if it has no assignments."""
 
-    target: Fragment = _EMPTY
+    target: Fragment = EMPTY
     assignments: tuple[Assignment, ...] = ()
-    where: Fragment = _EMPTY
+    where: Fragment = EMPTY
 
 
 @dataclass(frozen=True)
@@ -92,10 +93,10 @@ class Statement:
     alias: str = ""
     is_only: bool = False
     assignments: tuple[Assignment, ...] = ()
-    joined: Fragment = _EMPTY
-    where: Fragment = _EMPTY
+    joined: Fragment = EMPTY
+    where: Fragment = EMPTY
     columns: tuple[str, ...] | None = None
-    source: Fragment = _EMPTY
+    source: Fragment = EMPTY
     conflict: OnConflict | None = None
 
     @property
@@ -113,20 +114,25 @@ class Statement:
         return [row.split() for row in rows if row is not None]
 
 
-def parse(sql: str, *, is_sqlite: bool) -> Statement:
-    """Raises Rejected unless the text is one INSERT, UPDATE or DELETE."""
-    text = tokenize(sql, is_sqlite=is_sqlite)
+def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Fragment, Action, int]:
+    """Return a write without its semicolons, its verb, and the verb's position. Raises Rejected for anything else."""
     while text.at(len(text) - 1) == ";":
         text = text[:-1]
-    if text.at(0) not in _ADVICE:  # the body of a routine or a trigger has semicolons too
+    if text.at(0) not in advice:  # the body of a routine or a trigger has semicolons too
         _require_one_statement(text)
     start = text.find(*ACTIONS, "merge", "replace", "select") if text.at(0) == "with" else 0
     verb = text.at(start)
     if verb in ACTIONS and text.at(start + 1) == "or" and text.at(start + 2) == "replace":
         verb = "replace"
     if verb not in ACTIONS:
-        advice = _ADVICE.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
-        raise Rejected("unsupported_statement", f"{verb.upper()[:40] or 'This statement'} is refused. {advice}")
+        instead = advice.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
+        raise Rejected("unsupported_statement", f"{verb.upper()[:40] or 'This statement'} is refused. {instead}")
+    return text, verb, start
+
+
+def parse(sql: str, kind: str = "", *, is_sqlite: bool = False) -> Statement:
+    """Raises Rejected unless the text is one INSERT, UPDATE or DELETE in the grammar with FROM and ON CONFLICT."""
+    text, verb, start = find_write(tokenize(sql, kind, is_sqlite=is_sqlite))
     text = text[: text.find("returning")]
     rest = text[start + 1 :]
     ignores_conflicts = rest.at(0) == "or" and rest.at(1) == "ignore"
@@ -168,20 +174,21 @@ def _parse_target(statement: Statement, rest: Fragment) -> tuple[Statement, Frag
         rest = rest[1:]
     is_only = rest.at(0) == "only"
     rest = rest[is_only:]
-    names = ["", _name(rest)]
+    names = ["", first_name(rest)]
     while rest.at(1) == ".":
         rest = rest[2:]
-        names.append(_name(rest))
+        names.append(first_name(rest))
     rest = rest[2:] if rest.at(1) == "*" else rest[1:]
     alias = ""
-    if rest and rest.tokens[0].is_name and rest.at(0) not in (*_AFTER_TABLE, *_QUERY_WORDS):
+    if rest and rest.tokens[0].is_name and rest.at(0) not in (*_AFTER_TABLE, *QUERY_WORDS):
         rest = rest[rest.at(0) == "as" :]
-        alias = _name(rest)
+        alias = first_name(rest)
         rest = rest[1:]
     return replace(statement, schema=names[-2], table=names[-1], alias=alias, is_only=is_only), rest
 
 
-def _name(text: Fragment) -> str:
+def first_name(text: Fragment) -> str:
+    """Return the name with which the text starts. Raises Malformed."""
     if not text or not text.tokens[0].is_name:
         raise Malformed("table or column name")
     return text.tokens[0].text
@@ -209,31 +216,31 @@ def _parse_assignments(text: Fragment) -> tuple[Assignment, ...]:
         several = item[:equals].inside()
         targets = [item[:equals]] if several is None else several.split()
         row = None if several is None else value[value.at(0) == "row" :].inside()
-        is_query = row is not None and row.at(0) in _QUERY_WORDS[:-1]
+        is_query = row is not None and row.at(0) in QUERY_WORDS[:-1]
         values = [value] * len(targets) if is_query else [value] if row is None else row.split()
         if len(values) != len(targets):
             raise Malformed("SET")
         for index, (target, each) in enumerate(zip(targets, values, strict=True)):
-            part = target if len(target) > 1 else _EMPTY
-            assignments.append(Assignment(_name(target), each, part, (index, len(targets)) if is_query else None))
+            part = target if len(target) > 1 else EMPTY
+            assignments.append(Assignment(first_name(target), each, part, (index, len(targets)) if is_query else None))
     return tuple(assignments)
 
 
 def _parse_insert(statement: Statement, rest: Fragment) -> Statement:
-    if rest.at(0) == "(" and rest.at(1) not in _QUERY_WORDS:
+    if rest.at(0) == "(" and rest.at(1) not in QUERY_WORDS:
         end = rest.find(")")
         names = rest[1:end].split()
         if any(len(name) != 1 for name in names):
             raise Malformed("column list")
-        statement = replace(statement, columns=tuple(map(_name, names)))
+        statement = replace(statement, columns=tuple(map(first_name, names)))
         rest = rest[end + 1 :]
     if rest.at(0) == "overriding" and rest.at(1) == "system":
         rest = rest[3:]
     conflict = _find_on_conflict(rest)
     source = rest[:conflict]
     if source.at(0) == "default" and len(source) == 2:
-        source = _EMPTY
-    elif source.at(0) not in _QUERY_WORDS:
+        source = EMPTY
+    elif source.at(0) not in QUERY_WORDS:
         raise Malformed("INSERT")
     if conflict == len(rest):
         return replace(statement, source=source)

@@ -1,4 +1,4 @@
-"""Reads the code of a PostgreSQL function or stored expression for the objects that it uses.
+"""Reads the code of a function, trigger or stored expression for the objects that it uses.
 
 SQL that the code builds as text is not seen.
 """
@@ -55,10 +55,10 @@ class _Block:
     condition: Reach | None = None
 
 
-def tokens_of(code: str, *, is_sqlite: bool = False) -> Fragment:
+def tokens_of(code: str, kind: str) -> Fragment:
     """Return the tokens of code, or none if it is not in a language like SQL."""
     try:
-        return tokenize(code, is_sqlite=is_sqlite)
+        return tokenize(code, kind)
     except Rejected:
         return Fragment(code, ())
 
@@ -159,7 +159,7 @@ def _reference(text: Fragment, index: int) -> Reference | None:
     use = _table_use(text, index)
     if text.at(end) == "(" and use != "insert":
         given = _string_argument(text[end + 1 : end + 4])
-        if name == "nextval" and (sequence := tokens_of(given)):
+        if name == "nextval" and (sequence := tokens_of(given, text.kind)):
             return Reference("sequence", *_qualified_name(sequence))
         if name == "current_setting" and "." in given and _has_one_argument(text[end:]):
             return None if "set_config" in text.calls else Reference("setting", "", given)

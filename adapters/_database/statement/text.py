@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import re
 import string
+from abc import abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar, Final, Literal, NamedTuple
 
-from sqlglot import TokenType
-from sqlglot.dialects.postgres import Postgres
-from sqlglot.dialects.sqlite import SQLite
+from sqlglot import Tokenizer, TokenType
 from sqlglot.errors import TokenError
 
+from adapters._database.parts import Part
 from remit import Rejected
 
 _WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$)")
@@ -21,18 +21,19 @@ _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 _NESTING: Final = {"(": 1, "[": 1, ")": -1, "]": -1}
 
 
-class _PostgresqlTokenizer(Postgres.Tokenizer):
-    """By default, sqlglot reads everything after a word such as CALL or DECLARE as one string."""
+class Lexer(Part):
+    """How a database splits SQL into tokens."""
 
-    COMMANDS: ClassVar[set[TokenType]] = set()
+    module = "text"
+    folds_quoted_names: ClassVar[bool]
 
-
-class _SqliteTokenizer(SQLite.Tokenizer):
-    COMMANDS: ClassVar[set[TokenType]] = set()
+    @abstractmethod
+    def tokenizer(self) -> Tokenizer:
+        """Return a tokenizer without COMMANDS, or it reads everything after a word such as CALL as one string."""
 
 
 def fold(name: str) -> str:
-    """Lower the case of a name as both databases do, in ASCII only."""
+    """Lower the case of a name as the databases do, in ASCII only."""
     return name.translate(_LOWER)
 
 
@@ -53,16 +54,17 @@ class Token(NamedTuple):
 
 @dataclass(frozen=True)
 class Fragment:
-    """A run of tokens in `source`."""
+    """A run of tokens in `source`, which is written for this `kind` of database."""
 
     source: str
     tokens: tuple[Token, ...]
+    kind: str = ""
 
     def __len__(self) -> int:
         return len(self.tokens)
 
     def __getitem__(self, part: slice) -> Fragment:
-        return Fragment(self.source, self.tokens[part])
+        return Fragment(self.source, self.tokens[part], self.kind)
 
     def __str__(self) -> str:
         return self.source[self.tokens[0].start : self.tokens[-1].end] if self.tokens else ""
@@ -148,11 +150,12 @@ class Fragment:
         return "".join(pieces) + self.source[position : self.tokens[-1].end]
 
 
-def tokenize(sql: str, *, is_sqlite: bool) -> Fragment:
+def tokenize(sql: str, kind: str = "", *, is_sqlite: bool = False) -> Fragment:
     """Split SQL into tokens. Names are folded as the database folds them."""
-    tokenizer = _SqliteTokenizer("sqlite") if is_sqlite else _PostgresqlTokenizer("postgres")
+    kind = kind or ("sqlite" if is_sqlite else "postgresql")
+    lexer = Lexer.of(kind)()
     try:
-        found = tokenizer.tokenize(sql)
+        found = lexer.tokenizer().tokenize(sql)
     except TokenError:
         raise Rejected("invalid_sql", "A string, quoted name or comment is not closed.") from None
     tokens = []
@@ -164,7 +167,8 @@ def tokenize(sql: str, *, is_sqlite: bool) -> Fragment:
         if depth < 0:
             break
         if token.token_type is TokenType.IDENTIFIER:
-            tokens.append(Token("name", fold(token.text) if is_sqlite else token.text, token.start, end, depth))
+            name = fold(token.text) if lexer.folds_quoted_names else token.text
+            tokens.append(Token("name", name, token.start, end, depth))
         elif token.token_type.name.endswith("STRING"):
             tokens.append(Token("string", token.text, token.start, end, depth))
         elif word := _WORD.match(raw):
@@ -174,4 +178,4 @@ def tokenize(sql: str, *, is_sqlite: bool) -> Fragment:
         depth += max(_NESTING.get(raw, 0), 0)
     if depth:
         raise Rejected("invalid_sql", "The statement's brackets are not balanced.")
-    return Fragment(sql, tuple(tokens))
+    return Fragment(sql, tuple(tokens), kind)

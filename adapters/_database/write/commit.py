@@ -265,7 +265,7 @@ def _has_rule(effect: Effect) -> bool:
 
 def _returning(source: RowSource, effect: Effect, columns: Sequence[str]) -> str:
     statement = effect.screened.statement
-    items = source.select_list(columns, quoted(statement.alias or effect.table.name))
+    items = source.select_list(effect.table, columns, quoted(statement.alias or effect.table.name))
     if source.dialect.is_sqlite:  # its RETURNING takes no alias, and some releases do not apply the affinity
         items = [source.dialect.assigned(quoted(name), effect.table.columns[name]) for name in columns]
     return f"{statement.sql}\nRETURNING {', '.join(items)}"

@@ -10,7 +10,7 @@ import json
 from collections.abc import Collection
 from typing import Final
 
-from adapters._database.rows.catalog import SYSTEM_SCHEMAS, Table
+from adapters._database.rows.catalog import Table
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.routine_code import starts_statement, tokens_of
 from adapters._database.statement.text import Fragment
@@ -64,7 +64,7 @@ async def _functions(source: RowSource, names: Collection[str]) -> list[tuple[st
 
 
 def _body(code: str, *, has_header: bool) -> Fragment:
-    text = tokens_of(code)
+    text = tokens_of(code, "postgresql")
     return text[text.find("begin", "return") :] if has_header else text
 
 
@@ -94,7 +94,7 @@ def _code_objection(source: RowSource, text: Fragment, only_selects_rows: bool) 
 def _table_objection(source: RowSource, tables: Collection[Table]) -> str:
     overlay = source.overlay
     for table in tables:
-        if table.schema in SYSTEM_SCHEMAS:
+        if table.schema in source.dialect.system_schemas:
             return f"reads the system table {table.label}"
         if table.hidden:
             return f"may read what is left out of {table.label}"

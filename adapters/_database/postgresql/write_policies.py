@@ -76,7 +76,7 @@ async def judge(
                     f"Row security on {table.label} does not let Remit's writer {action.upper()} {name}. "
                     "Remit also reads and locks the row before and afterwards."
                 )
-                text = tokens_of(condition)
+                text = tokens_of(condition, "postgresql")
                 reads_tables = "select" in text.words or bool(text.calls - {"current_setting", "and", "or", "not"})
                 return Verdict(f"{problem} {_REMEDY.format(role=source.catalog.writer)}", reads_tables)
     return Verdict(is_tested=is_tested)
@@ -112,9 +112,6 @@ def filter_notes(tables: Iterable[Table]) -> list[str]:
 @asynccontextmanager
 async def naming_failed_policies(source: RowSource) -> AsyncIterator[None]:
     """Replace an error that blames the statement, if a policy makes every read of one of its tables fail."""
-    if source.dialect.is_sqlite:
-        yield
-        return
     await source.session.run("SAVEPOINT remit_policies")
     try:
         yield

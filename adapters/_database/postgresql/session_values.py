@@ -9,7 +9,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from adapters._database.connection.client import Database
-from adapters._database.preview.application_functions import objection
+from adapters._database.postgresql.application_functions import objection
 from adapters._database.preview.row_tests import attempt
 from adapters._database.preview.trigger_adjustments import certain_assignment, settable_columns
 from adapters._database.rows.catalog import Column, Table
@@ -23,7 +23,7 @@ async def null_from_session(
     database: Database, source: RowSource, table: Table, action: Action, written: Collection[str]
 ) -> str:
     """Return why a change would put such a null into a required column, or an empty string."""
-    if source.dialect.is_sqlite or action == "delete":
+    if action == "delete":
         return ""
     for column in table.columns.values():
         found = _filling(source, table, column, action, written) if column.is_required else None
@@ -42,10 +42,10 @@ def _filling(
     """Return the expression that is certain to fill a column, where it comes from, and how to get around it."""
     triggers = [each for each in table.fired_by(action, written) if each.is_before_row]
     setting = [each for each in triggers if column.name in settable_columns(source.dialect, table, each, action)]
-    if len(setting) == 1 and (expression := certain_assignment(setting[0], action, column.name)):
+    if len(setting) == 1 and (expression := certain_assignment(source.dialect, setting[0], action, column.name)):
         return expression, f"the trigger {setting[0].name}", "The operator must change the trigger to allow for that."
     if action == "insert" and not setting and column.name not in written and not column.is_generated:
-        return tokens_of(column.default), "its default", "Give the column a value."
+        return tokens_of(column.default, "postgresql"), "its default", "Give the column a value."
     return None
 
 

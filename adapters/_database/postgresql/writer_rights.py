@@ -106,8 +106,6 @@ class WriterRights:
 
     async def for_change(self, table: Table, action: Action, columns: Collection[str]) -> list[Gap]:
         """Return what is missing for a change that assigns these columns. Certain gaps come first."""
-        if self._source.dialect.is_sqlite:
-            return []
         context = await self._start(f"the {action.upper()} on {table.label}")
         await self._use({Reference(action, table.schema, table.name): True}, context, follows_writes=False)
         self._check_columns(table, action, columns, context)
@@ -120,8 +118,6 @@ class WriterRights:
         It runs as the table's owner, but the writer reads its rows. Before PostgreSQL 18, the writer also runs its
         AFTER triggers.
         """
-        if self._source.dialect.is_sqlite:
-            return []
         context = await self._start(f"the cascade to {table.label}")
         await self._use({Reference("select", table.schema, table.name): True}, context)
         after = [trigger for trigger in table.fired_by(action, columns) if not trigger.is_before_row]
@@ -130,8 +126,6 @@ class WriterRights:
 
     async def for_text(self, text: Fragment, tables: Collection[Table]) -> list[Gap]:
         """Return what is missing for a statement's own functions, and to read these tables."""
-        if self._source.dialect.is_sqlite:
-            return []
         used = {each: True for each in references(text) if each.use == "call"}
         used |= {Reference("select", table.schema, table.name): True for table in tables}
         await self._use(used, await self._start("the statement"))
@@ -154,7 +148,7 @@ class WriterRights:
         return self._results[key]
 
     def _schemas(self, search_path: str) -> tuple[str, ...]:
-        names = (token.text for token in tokens_of(search_path).tokens if token.kind != "symbol")
+        names = (token.text for token in tokens_of(search_path, "postgresql").tokens if token.kind != "symbol")
         return ("pg_catalog", *(self._writer if name == "$user" else name for name in names))
 
     def _lacks(self, privilege: str, context: _Context) -> None:
@@ -182,7 +176,7 @@ class WriterRights:
         assert self._search_path is not None
         for needed_by, sql in _expressions(table, action, columns):
             stored = _Context(needed_by, self._search_path, context.is_certain, is_stored=True)
-            await self._use(references(tokens_of(sql)), stored)
+            await self._use(references(tokens_of(sql, "postgresql")), stored)
         await self._triggers(table, table.fired_by(action, columns), action, context)
 
     async def _triggers(self, table: Table, triggers: Collection[Trigger], action: Action, context: _Context) -> None:
@@ -198,7 +192,7 @@ class WriterRights:
             if search_path is not None:
                 context = replace(context, search_path=self._schemas(search_path))
             if is_opaque == "f":
-                used = references(tokens_of(code), context.action)
+                used = references(tokens_of(code, "postgresql"), context.action)
                 await self._use(used, replace(context, is_stored=is_stored == "t"))
 
     async def _use(self, used: dict[Reference, bool], context: _Context, *, follows_writes: bool = True) -> None:

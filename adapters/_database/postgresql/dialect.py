@@ -1,0 +1,90 @@
+"""PostgreSQL's values and expressions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any, Final
+
+from adapters._database.connection.session import Session
+from adapters._database.rows.catalog import Column
+from adapters._database.rows.dialect import CLOCK_WORDS, Counters, Dialect, Stored, shown_integer
+from adapters._database.rows.geometry import as_coordinates
+from adapters._database.settings import literal
+from adapters._database.statement.text import Fragment
+
+_ATTEMPT_TIMEOUT_MS: Final = 5000
+
+
+class PostgresqlDialect(Dialect):
+    """Values are carried in PostgreSQL's text format."""
+
+    kind = "postgresql"
+    system_schemas = ("pg_catalog", "information_schema")
+    row_numbers = frozenset({"ctid", "xmin", "xmax", "tableoid"})
+    _WORDS: Final = CLOCK_WORDS | {"localtime", "localtimestamp", "current_user", "current_role", "session_user"}
+    _FUNCTIONS: Final = re.compile(
+        r"now|age|timeofday|\w+_timestamp(?<!to_timestamp)(?<!make_timestamp)|random\w*|gen_\w+|uuidv\d"
+        r"|uuid_generate_v[14]\w*|nextval|currval|lastval|current_setting|txid_\w+|inet_client_\w+"
+    )
+    _TIMES: Final = re.compile(r"\s*(now|today|tomorrow|yesterday)\b[\s\d:]*", re.I)
+    _COUNTERS: Final = """
+        SELECT '"' || replace(nspname, '"', '""') || '"."' || replace(relname, '"', '""') || '"', sum(i), sum(u), sum(d)
+        FROM (SELECT oid, pg_stat_get_xact_tuples_inserted(oid) AS i, pg_stat_get_xact_tuples_updated(oid) AS u,
+                     pg_stat_get_xact_tuples_deleted(oid) AS d
+              FROM pg_class WHERE relkind = 'r' AND relnamespace <> 'pg_catalog'::regnamespace OFFSET 0) changed
+        JOIN pg_class root ON root.oid = coalesce(pg_partition_root(changed.oid)::oid, changed.oid)
+        JOIN pg_namespace n ON n.oid = relnamespace WHERE i + u + d > 0 GROUP BY 1
+    """
+
+    def read(self, sql: str, column: Column) -> str:
+        return f"CAST({sql} AS text)"
+
+    def decode(self, value: Any) -> Stored:
+        return None if value is None else str(value)
+
+    def literal(self, value: Stored, column: Column) -> str:
+        return f"CAST({'NULL' if value is None else literal(value)} AS {column.base})"
+
+    def assigned(self, sql: str, column: Column) -> str:
+        return f"CAST(({sql}) AS {column.type})"
+
+    def show(self, value: str, column: Column) -> str | int | float | bool:
+        if column.base.endswith(("geometry", "geography")):
+            return as_coordinates(value)
+        if column.base == "boolean":
+            return value == "true"
+        return shown_integer(value) if column.base in ("smallint", "integer", "bigint") else value
+
+    def varies(self, text: Fragment, column: Column | None = None) -> bool:
+        if text.words & self._WORDS or str(text).lower() == "user" or any(map(self._FUNCTIONS.fullmatch, text.calls)):
+            return True
+        is_plain_text = len(text) == 1 and column is not None and not column.base.startswith(("time", "date"))
+        return not is_plain_text and any(
+            token.kind == "string" and self._TIMES.fullmatch(token.text) for token in text.tokens
+        )
+
+    async def counters(self, session: Session) -> Counters:
+        rows = (await session.run(self._COUNTERS)).rows
+        return {row[0]: (int(row[1]), int(row[2]), int(row[3])) for row in rows}
+
+    def name(self, name: str) -> str:
+        return name
+
+    def lock(self, alias: str) -> str:
+        return f" FOR UPDATE OF {alias}"
+
+    def is_cut(self, column: Column) -> bool:
+        return column.is_text and column.type != "text"
+
+    @asynccontextmanager
+    async def isolated(self, session: Session) -> AsyncIterator[None]:
+        await session.run("SAVEPOINT remit_attempt")
+        await session.run(
+            "SELECT set_config('transaction_read_only', 'on', true), "
+            f"set_config('statement_timeout', '{_ATTEMPT_TIMEOUT_MS}', true)"
+        )
+        yield
+        await session.run("ROLLBACK TO SAVEPOINT remit_attempt")
+        await session.run("RELEASE SAVEPOINT remit_attempt")
