@@ -3,34 +3,36 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
-from typing import Final, Self
+from abc import abstractmethod
+from typing import ClassVar, Final, Self
 
-import psycopg
-from psycopg.conninfo import conninfo_to_dict
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
+from adapters._database.parts import Part
 from remit import Secret
 
 SQLITE_SCHEMA: Final = "main"
 MARKER_TABLE: Final = "remit_writes"
+PASSWORD_IN_URL: Final = "url must not contain a password; use reader_password_file and writer_password_file"  # noqa: S105 - a message
 POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
 """PostgreSQL's own settings, such as `role`, have no dot."""
 
 
 class Settings(BaseModel):
-    """A PostgreSQL database (`url`) or a SQLite file (`path`)."""
+    """A PostgreSQL, MySQL or MariaDB database (`url`), or a SQLite file (`path`)."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
-    url: str = Field(default="", description="The PostgreSQL URL, without a login.")
+    url: str = Field(default="", description="The postgresql://, mysql:// or mariadb:// URL, without a login.")
     path: str = Field(default="", description="The absolute path of the SQLite file.")
     reader: str = Field(default="", description="The login for reads and previews.")
     reader_password: Secret | None = None
     writer: str = Field(default="", description="The login for approved writes.")
     writer_password: Secret | None = None
     login_suffix: str = Field(default="", description="What a pooler needs after each login's name, such as .PROJECT.")
-    marker_schema: str = Field(default="remit", description="The PostgreSQL schema that holds the marker table.")
+    marker_schema: str = Field(
+        default="remit", description="The schema that holds the marker table. On MySQL, the start of its name."
+    )
     search_path: tuple[str, ...] = Field(
         default=(), description="The schemas in which unqualified names are looked up."
     )
@@ -50,27 +52,27 @@ class Settings(BaseModel):
     @model_validator(mode="after")
     def _validate_target(self) -> Self:
         if bool(self.url) == bool(self.path):
-            raise ValueError("set either url (PostgreSQL) or path (SQLite)")
-        if self.path and not Path(self.path).is_absolute():
-            raise ValueError("path must be absolute")
+            raise ValueError("set either url (PostgreSQL, MySQL or MariaDB) or path (SQLite)")
         if not set(self.mask) <= set(self.leave_out):
             raise ValueError("each name in mask must be in leave_out too; set both with `remit wrap --mask`")
         if self.url and not (self.reader and self.writer):
             raise ValueError("set reader and writer to the names of two logins")
         if not all(map(POLICY_SETTING.fullmatch, self.policy_settings)):
             raise ValueError("each of policy_settings must be NAME=VALUE, with a dot in NAME, as in app.tenant=7")
-        try:
-            parameters = conninfo_to_dict(self.url)
-        except psycopg.Error:
-            raise ValueError("url is not a PostgreSQL URL") from None
-        if {"password", "sslpassword"} & set(parameters):
-            raise ValueError("url must not contain a password; use reader_password_file and writer_password_file")
+        self.location.validate()
         return self
 
     @property
     def kind(self) -> str:
         """The name of the folder that holds this database's own code."""
-        return "sqlite" if self.path else "postgresql"
+        if self.path:
+            return "sqlite"
+        return "mysql" if self.url.startswith(("mysql://", "mariadb://")) else "postgresql"
+
+    @property
+    def location(self) -> Location:
+        """What the URL or path means to this kind of database."""
+        return Location.of(self.kind)(self)
 
     @property
     def is_sqlite(self) -> bool:
@@ -80,29 +82,69 @@ class Settings(BaseModel):
     @property
     def marker(self) -> str:
         """The marker table's qualified and quoted name."""
-        return quoted(SQLITE_SCHEMA if self.is_sqlite else self.marker_schema, MARKER_TABLE)
+        return quoted(*self.location.marker)
 
     def hides(self, *name: str) -> bool:
         """Return whether agents must not see this schema, table or column. SQLite's schema is `main`."""
+        location = self.location
         prefixes = {".".join(name[:length]) for length in range(1, len(name) + 1)}
-        if not self.is_sqlite:
-            return name[0] == self.marker_schema or not prefixes.isdisjoint(self.leave_out)
-        hidden = {entry.lower() for entry in (*self.leave_out, f"{SQLITE_SCHEMA}.{MARKER_TABLE}")}
-        return any(prefix.lower() in hidden for prefix in prefixes)
+        return location.is_remits(name) or location.is_any_listed(prefixes, self.leave_out)
 
     def masks(self, schema: str, table: str, column: str) -> bool:
         """Return whether reads get a pseudonym of this left-out column, and approvers its value."""
-        name = f"{schema}.{table}.{column}"
-        return name.lower() in map(str.lower, self.mask) if self.is_sqlite else name in self.mask
+        return self.location.is_any_listed({f"{schema}.{table}.{column}"}, self.mask)
 
     def describe(self) -> str:
         """Name the database for approvers."""
-        if self.is_sqlite:
-            return f"SQLite database {self.path}"
-        parameters = conninfo_to_dict(self.url)
-        host = parameters.get("host") or parameters.get("hostaddr") or "this machine"
-        port = parameters.get("port", "5432")
-        return f"PostgreSQL database {parameters.get('dbname', '')} on {host}" + ("" if port == "5432" else f":{port}")
+        return self.location.describe()
+
+
+class Location(Part):
+    """Where a database is, and how the things in it are named.
+
+    Attributes:
+        ignores_case: Names in `leave_out` and `mask` match in any case.
+        has_schemas: Agents can use several schemas, so messages name them.
+    """
+
+    module = "location"
+    ignores_case: ClassVar[bool]
+    has_schemas: ClassVar[bool]
+
+    def __init__(self, settings: Settings) -> None:
+        self.settings = settings
+
+    @property
+    @abstractmethod
+    def product(self) -> str:
+        """The database system's name."""
+
+    @property
+    @abstractmethod
+    def marker(self) -> tuple[str, str]:
+        """The marker table's schema and name."""
+
+    @abstractmethod
+    def validate(self) -> None:
+        """Raise ValueError unless the URL or path can be used."""
+
+    @abstractmethod
+    def describe(self) -> str:
+        """Name the database for approvers."""
+
+    @abstractmethod
+    def is_remits(self, name: tuple[str, ...]) -> bool:
+        """Return whether setup created this schema, table or column."""
+
+    def is_any_listed(self, names: set[str], entries: tuple[str, ...]) -> bool:
+        """Return whether one of the dotted names is among the entries."""
+        if self.ignores_case:
+            return not {name.lower() for name in names}.isdisjoint(map(str.lower, entries))
+        return not names.isdisjoint(entries)
+
+    def label(self, name: str) -> str:
+        """Return a dotted name as messages show it."""
+        return name if self.has_schemas else name.partition(".")[2]
 
 
 def quoted(*name: str) -> str:
@@ -111,5 +153,5 @@ def quoted(*name: str) -> str:
 
 
 def literal(text: str) -> str:
-    """Return a SQL string literal. PostgreSQL needs `standard_conforming_strings`, which every session here sets."""
+    """Return a standard SQL string literal. It is unsafe on MySQL, where a backslash escapes the next character."""
     return "'" + text.replace("'", "''") + "'"

@@ -9,11 +9,9 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
-from adapters._database.connection.errors import DRIVER_ERRORS, translate
+from adapters._database.connection.errors import driver_errors, translate
 from adapters._database.connection.session import Session
-from adapters._database.postgresql.session import PostgresqlSession
 from adapters._database.settings import Settings
-from adapters._database.sqlite.session import SqliteSession
 from remit import Rejected, Unavailable
 
 
@@ -22,7 +20,7 @@ class Database:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self._session_type = SqliteSession if settings.is_sqlite else PostgresqlSession
+        self._session_type = Session.of(settings.kind)
         self._reader = self._session_type.engine(settings, is_writer=False)
         self._writer = self._session_type.engine(settings, is_writer=True)
 
@@ -39,9 +37,16 @@ class Database:
 
     @asynccontextmanager
     async def reading_markers(self) -> AsyncIterator[Session]:
-        """Open a transaction that can read the marker table. On SQLite it does not take the write lock."""
-        async with (self.reading if self.settings.is_sqlite else self.writing)() as session:
+        """Open a transaction that can read the marker table, without locking the database."""
+        async with self._privileged() as session:
             session.reads_markers = True
+            yield session
+
+    @asynccontextmanager
+    async def reading_hidden(self) -> AsyncIterator[Session]:
+        """Open a read-only transaction that sees left-out columns and markers. Run no statement of an agent in it."""
+        async with self._privileged() as session:
+            await session.read_everything()
             yield session
 
     async def aclose(self) -> None:
@@ -49,17 +54,21 @@ class Database:
         await self._reader.dispose()
         await self._writer.dispose()
 
+    def _privileged(self) -> AbstractAsyncContextManager[Session]:
+        """Without logins, Remit itself limits the reader, and can lift those limits."""
+        return self.writing() if Session.of(self.settings.kind).has_logins else self.reading()
+
     @asynccontextmanager
     async def _transaction(self, timeout_s: float, *, is_writer: bool) -> AsyncIterator[Session]:
         try:
             connection = await (self._writer if is_writer else self._reader).connect()
-        except DRIVER_ERRORS as error:
+        except driver_errors(self.settings) as error:
             raise Unavailable(message=translate(error, self.settings).message) from None
         session: Session | None = None
         try:
             driver = (await connection.get_raw_connection()).driver_connection
             session = self._session_type(self.settings, connection, driver)
-            # A query can lift the server's timeout with set_config. Cancelling the task cancels it on the server.
+            # A query may lift the server's timeout. Cancelling the task cancels it on the server.
             async with asyncio.timeout(timeout_s):
                 await session.begin(timeout_s, is_writer=is_writer)
                 yield session
@@ -69,7 +78,7 @@ class Database:
             raise Rejected(
                 "timeout", f"The database did not finish within {timeout_s:g} s, so it was stopped."
             ) from None
-        except DRIVER_ERRORS as error:
+        except driver_errors(self.settings) as error:
             if session is not None and session.is_commit_sent:
                 raise
             raise translate(error, self.settings) from None

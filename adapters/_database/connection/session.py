@@ -1,16 +1,17 @@
-"""One open transaction, with the same methods on PostgreSQL and SQLite."""
+"""One open transaction, with the same methods on every database."""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, contextmanager
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, ClassVar
 
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
-from adapters._database.connection.errors import DRIVER_ERRORS, translate
+from adapters._database.connection.errors import driver_errors, translate
+from adapters._database.parts import Part
 from adapters._database.settings import Settings
 from remit import Rejected
 
@@ -22,7 +23,7 @@ class Rows:
     """A statement's result.
 
     Attributes:
-        rows: PostgreSQL's values are its own text, or None. SQLite's are None, int, float, str or bytes.
+        rows: A server's values are its own text, None, or bytes for binary strings. SQLite's can also be numbers.
         count: How many rows the statement returned or changed.
     """
 
@@ -31,14 +32,17 @@ class Rows:
     count: int
 
 
-class Session(ABC):
+class Session(Part):
     """A transaction. Its methods raise Rejected or Unavailable, with the driver's error as the cause.
 
     Attributes:
         connection: SQLAlchemy's connection, whose results have Python types. Do not commit through it.
-        driver: The psycopg or aiosqlite connection.
+        driver: The driver's own connection.
         reads_markers: Lets SQLite's reader read the marker table. No statement of an agent may run then.
     """
+
+    module = "session"
+    has_logins: ClassVar[bool] = True
 
     def __init__(self, settings: Settings, connection: AsyncConnection, driver: Any) -> None:
         self.settings = settings
@@ -48,7 +52,7 @@ class Session(ABC):
         self.reads_markers = False
 
     async def run(self, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
-        """Run one statement; the database refuses several. Placeholders are `$1` on PostgreSQL and `?1` on SQLite."""
+        """Run one statement; the database refuses several. Placeholders are `$1` on a server and `?1` on SQLite."""
         with self.translating(sql):
             return await self._run(sql, parameters)
 
@@ -57,7 +61,7 @@ class Session(ABC):
     ) -> AbstractAsyncContextManager[AsyncGenerator[Row, None]]:
         """Like `run` for a statement that returns rows, in bounded memory. Run nothing else inside the block.
 
-        Leaving the block before the last row can cancel the statement, which aborts a PostgreSQL transaction.
+        Leaving the block before the last row can cancel the statement, which aborts the transaction.
         """
 
         async def rows() -> AsyncGenerator[Row, None]:
@@ -73,7 +77,7 @@ class Session(ABC):
         self.is_commit_sent = True
         try:
             await self._commit()
-        except DRIVER_ERRORS as error:
+        except driver_errors(self.settings) as error:
             failure = translate(error, self.settings)
             if self._proves_rollback(error):
                 raise failure from None
@@ -86,8 +90,17 @@ class Session(ABC):
             raise Rejected("invalid_sql", "The statement contains a NUL character.")
         try:
             yield
-        except DRIVER_ERRORS as error:
+        except driver_errors(self.settings) as error:
             raise translate(error, self.settings) from error
+
+    @staticmethod
+    @abstractmethod
+    def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
+        """Return the source of the reader's or the writer's connections."""
+
+    @abstractmethod
+    async def read_everything(self) -> None:
+        """Turn a new transaction into one that cannot write, but can read what is left out."""
 
     @abstractmethod
     async def begin(self, timeout_s: float, *, is_writer: bool) -> None:

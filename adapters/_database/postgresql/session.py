@@ -144,6 +144,10 @@ class PostgresqlSession(Session):
         if not is_writer and (other := await cursor.fetchone()):
             raise Rejected("login_replaced", replaced_login(self.settings.reader, other[0]))
 
+    async def read_everything(self) -> None:
+        """Make the writer's transaction read-only."""
+        await self.run("SET TRANSACTION READ ONLY")
+
     async def end(self) -> bool:
         """Roll back whatever is not committed, and return whether the connection can be used again."""
         if self._is_on_standby:  # a new connection may reach the new primary

@@ -82,6 +82,7 @@ class SqliteSession(Session):
     """A transaction on a connection of its own, so temporary objects end with it."""
 
     driver: aiosqlite.Connection
+    has_logins = False
     _is_ending = False
     _is_reader = False
 
@@ -114,6 +115,10 @@ class SqliteSession(Session):
         if not is_writer:
             self._is_reader = True
             await self.driver.set_authorizer(self.authorize_reader)
+
+    async def read_everything(self) -> None:
+        """Remove the reader's authorizer. The file stays open read-only."""
+        await self.driver.set_authorizer(None)
 
     async def end(self) -> bool:
         """Interrupt a running statement. Closing the connection then rolls back."""

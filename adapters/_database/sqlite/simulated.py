@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, closing, contextmanager
 from typing import Any, Final, cast
 
 from adapters._database.connection.client import Database
-from adapters._database.connection.errors import DRIVER_ERRORS, translate
+from adapters._database.connection.errors import driver_errors, translate
 from adapters._database.connection.session import Session
 from adapters._database.settings import Settings
 from adapters._database.setup.scripts import marker_statements
@@ -64,7 +64,7 @@ class SimulatedDatabase(Database):
             try:
                 await session.begin(timeout_s, is_writer=is_writer)
                 yield session
-            except DRIVER_ERRORS as error:
+            except driver_errors(self.settings) as error:
                 raise translate(error, self.settings) from None
 
 

@@ -1,0 +1,88 @@
+"""Classifies the errors of MySQL and MariaDB."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from asyncmy.errors import MySQLError
+
+from adapters._database.connection.errors import Errors, Failure, code_by_prefix
+from adapters._database.settings import Settings
+
+LOGIN_DENIED: Final = (1045, 1698)
+_CLIENT_NUMBERS: Final = range(2000, 3000)
+_FIRST_SERVER_NUMBER: Final = 1000
+_PACKET_TOO_LARGE: Final = 1153
+_TRANSIENT_NUMBERS: Final = (
+    *(1205, 1213, 3572),  # a lock wait, a deadlock, NOWAIT
+    *(1020, 1412, 1615),  # a row or a table changed under the transaction
+    *(1021, 1037, 1041, 1203, 1226, 1461),  # no disk space, memory, connections or prepared statements
+    *(1317, 1927, 4031),  # an administrator or a timeout ended the statement or the connection
+    1836,  # the server is read-only
+)
+_TRANSIENT_STATES: Final = ("08", "28", "40")
+_READ_ONLY_SERVER: Final = re.compile(r"The \w+ server is running with the --(super-)?read.only")
+_NUMBER_CODES: Final = {
+    **dict.fromkeys((1969, 3024), "timeout"),
+    **dict.fromkeys((1044, 1095, 1142, 1143, 1227, 1345, 1370), "permission_denied"),
+    **dict.fromkeys((1364, 3819), "constraint_violated"),
+    **dict.fromkeys((1265, 1300, 1366, 1411, 1525, 3854, 3988), "invalid_value"),
+    **dict.fromkeys((1643, 1644), "refused_by_trigger"),
+    1052: "invalid_sql",  # an ambiguous column has the state of a violated constraint
+}
+_STATE_CODES: Final = {
+    "25006": "read_only",
+    "23": "constraint_violated",
+    "22": "invalid_value",
+    "45": "refused_by_trigger",
+}
+_DUPLICATE_VALUE: Final = re.compile(r"(?<=^Duplicate entry) '.*'(?= for key )|, record '.*'(?= would lead )", re.S)
+_SYNTAX_ADVICE: Final = re.compile(r"; check the manual .*? to use")
+
+
+class MysqlErrors(Errors):
+    """Errors by their number, and otherwise by their SQLSTATE."""
+
+    driver_error = MySQLError
+
+    def classify(self, error: MySQLError) -> Failure:
+        """Return what the error means."""
+        number = error_number(error)
+        state = getattr(error, "sqlstate", None) or ""
+        message = _without_hidden_values(reason(error), self.settings) + "."
+        if number == _PACKET_TOO_LARGE:
+            return Failure("invalid_value", message, is_transient=False)
+        code = _NUMBER_CODES.get(number) or code_by_prefix(_STATE_CODES, state)
+        is_transient = (
+            not is_from_server(error)
+            or number in _TRANSIENT_NUMBERS
+            or state.startswith(_TRANSIENT_STATES)
+            or _READ_ONLY_SERVER.match(message) is not None
+        )
+        return Failure(code, message, is_transient and code != "refused_by_trigger")
+
+
+def error_number(error: BaseException) -> int:
+    """Return the number of a driver's error or of the one that caused this error, or 0."""
+    found = error if isinstance(error, MySQLError) else error.__cause__
+    if isinstance(found, MySQLError) and found.args and isinstance(found.args[0], int):
+        return found.args[0]
+    return 0
+
+
+def is_from_server(error: MySQLError) -> bool:
+    """Return whether the server sent the error. Otherwise the driver raised it, as for a lost connection."""
+    number = error_number(error)
+    return bool(getattr(error, "sqlstate", None)) or (number >= _FIRST_SERVER_NUMBER and number not in _CLIENT_NUMBERS)
+
+
+def reason(error: MySQLError) -> str:
+    """Return the error's message, without a full stop."""
+    message = str(error.args[-1]) if error.args else ""
+    return _SYNTAX_ADVICE.sub("", message, count=1).rstrip(".") or "The connection to the database is closed"
+
+
+def _without_hidden_values(message: str, settings: Settings) -> str:
+    """A duplicate key's message has the values of all of its columns, and does not name those."""
+    return _DUPLICATE_VALUE.sub("", message) if settings.leave_out else message

@@ -1,0 +1,48 @@
+"""Quoting, and the names of what setup creates.
+
+Remit's table, procedure and views are in the application's own database. Its owner may be unable to create another
+one, and a dump or a replica of it must hold the markers together with the rows that they vouch for.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from adapters._database.mysql.address import parse_address
+from adapters._database.settings import Settings
+
+_OWN_SUFFIX: Final = re.compile(r"_(writes|masked_[0-9a-f]+)$")
+_GENERATED_PREFIX: Final = re.compile(r"remit_[\w-]+_[a-z0-9]{6}")
+_ESCAPES: Final = str.maketrans({"\\": "\\\\", "'": "''", "\0": "\\0"})
+
+
+def quoted(*name: str) -> str:
+    """Return a qualified identifier that works in every `sql_mode`."""
+    return ".".join("`" + part.replace("`", "``") + "`" for part in name)
+
+
+def literal(text: str) -> str:
+    """Return a string literal for a session in which backslashes escape, as in all of Remit's."""
+    return f"'{text.translate(_ESCAPES)}'"
+
+
+def database_name(settings: Settings) -> str:
+    """Return the name of the application's database."""
+    return parse_address(settings.url).database
+
+
+def own_name(settings: Settings, suffix: str) -> str:
+    """Return the plain name of one of Remit's objects."""
+    return f"{settings.marker_schema}_{suffix}"
+
+
+def own_object(settings: Settings, suffix: str) -> str:
+    """Return the qualified and quoted name of one of Remit's objects."""
+    return quoted(database_name(settings), own_name(settings, suffix))
+
+
+def is_own_name(settings: Settings, table: str) -> bool:
+    """Return whether a table or view is Remit's. That includes those of other homes which use the same database."""
+    prefix, count = _OWN_SUFFIX.subn("", table.lower())
+    return count > 0 and (prefix == settings.marker_schema.lower() or bool(_GENERATED_PREFIX.fullmatch(prefix)))
