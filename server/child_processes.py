@@ -60,6 +60,7 @@ class ChildSupervisor:
         commands = {"gateway": ["serve", "--http", "--no-worker"], "worker": ["worker"]}
         commands |= {"console": ["console"]} if settings.console.enabled else {}
         commands |= {"issuer": ["issuer"]} if settings.token_endpoint.enabled else {}
+        commands |= {"router": ["router"]} if settings.team.is_shared else {}
         await self._start_and_wait_until_ready(*(self._child_for(name, words) for name, words in commands.items()))
         self._started = True
         return {child.name: child.process.pid for child, _ in self._running if child.process}

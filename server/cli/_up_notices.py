@@ -45,6 +45,8 @@ def describe_alerts(config: Config) -> str:
     """Say where alerts go, and how to get them elsewhere."""
     lists, desktop = config.settings.alerts.notify, ["this desktop"] if desktop_of(config) else []
     places = ", ".join([*desktop, *lists]) or "only this terminal"
+    if config.settings.team.is_shared and not lists:
+        return f"{places}. To send them to Slack, run `remit up --slack -` and paste a webhook URL."
     return places if lists else f"{places}. To get them on a phone, run `remit operator add-phone`."
 
 

@@ -50,6 +50,8 @@ class RestartRequests:
         links = [
             each.encode() for each in (at.config.settings.console.public_url, *at.config.settings.alerts.notify) if each
         ]
+        if (team := at.config.settings.team).is_shared:
+            links.append(f"{team.host} {team.port}".encode())
         self._current = " ".join(hashlib.sha256(part).hexdigest() for part in (*parts, *links))
 
     @property

@@ -36,6 +36,7 @@ unwrap files
 sign-in tracker
 up --for claude-desktop --install
 up --new-access --days 90
+up --url https://remit.example.org --slack -
 service install
 service install --isolated
 service status
@@ -129,6 +130,7 @@ worker
 workers --json
 connect https://remit.example.org/mcp --token-file writer.token
 issuer
+router
 sandbox
 doctor
 doctor --offline

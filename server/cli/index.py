@@ -68,6 +68,7 @@ SECTIONS: Final = {
         "workers": CommandIndexEntry("workers", "List the running workers on all hosts."),
         "connect": CommandIndexEntry("processes", "Connect a stdio MCP client to an HTTP gateway."),
         "issuer": CommandIndexEntry("processes", "Run the OAuth token endpoint for registered clients."),
+        "router": CommandIndexEntry("_shared_server.router", "Serve the gateway, sign-in and the console on one port."),
         "sandbox": CommandIndexEntry("processes", "Run fake WordPress, mail and other services for testing."),
         "doctor": CommandIndexEntry("doctor", "Check the clock, disk, keys, journal and external systems."),
         "notify": CommandIndexEntry("notify", "Test notification lists."),

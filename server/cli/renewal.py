@@ -83,6 +83,11 @@ class TokenRenewal:
         return self.who.at.config.home / "tokens" / self.agent
 
     @property
+    def has_decision(self) -> bool:
+        """Whether `remit up` has ever given this agent access."""
+        return self._decision_file.exists()
+
+    @property
     def _decision_file(self) -> Path:
         return self.file.with_name(f".{self.agent}.decision")
 

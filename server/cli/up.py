@@ -1,4 +1,4 @@
-"""`remit up`: runs everything that one person needs, in one terminal.
+"""`remit up`: runs everything that one person or one team needs, in one terminal.
 
 This process loads the issuer key and the operator's key. The gateway, worker and console are separate processes.
 """
@@ -29,6 +29,7 @@ from server.admin.client_config import (
 )
 from server.cli import _up_options, _up_protection
 from server.cli._rule_options import AllowRulesOption, NoRulesOption, check_rule_options
+from server.cli._shared_server.options import ListenOption, SlackOption, UrlOption
 from server.cli.decisions import AgentOption, NoReadsOption, ReadDraftsOption, parse_agent_name
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output
@@ -57,6 +58,10 @@ if TYPE_CHECKING:
 AGENT_DEFAULT: Final = "writer"
 CHECK_S: Final = 2.0
 LOCK_NAME: Final = "up.lock"
+_NewAccessOption = Annotated[
+    bool,
+    typer.Option("--new-access", "--new-decision", help="Grant the agent access again, to everything now configured."),
+]
 
 log = logging.getLogger("remit.up")
 
@@ -71,12 +76,7 @@ def up(
     install_in: InstallInOption = None,
     agent: AgentOption = AGENT_DEFAULT,
     decision: DecisionOption = None,
-    new_decision: Annotated[
-        bool,
-        typer.Option(
-            "--new-access", "--new-decision", help="Grant the agent access again, to everything now configured."
-        ),
-    ] = False,
+    new_decision: _NewAccessOption = False,
     days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until new access expires.")] = 30,
     ttl: TtlOption = None,
     allow_rules: AllowRulesOption = False,
@@ -87,57 +87,158 @@ def up(
     no_reads: NoReadsOption = False,
     read_drafts: ReadDraftsOption = False,
     no_rules: NoRulesOption = False,
+    url: UrlOption = None,
+    listen: ListenOption = None,
+    slack: SlackOption = None,
 ) -> None:
     """Start Remit and connect your agent to it.
 
     Runs the gateway, a worker and the console. The first run gives the agent access to everything that is configured,
     and its token is renewed until that access ends. While Remit is running, use --for, --access or --new-access from
     another terminal. Systems that were wrapped since then are added to the agent's access, and loaded.
+
+    With --url, a team shares this server. Everyone then signs in for their own agents, on one port behind a TLS proxy.
     """
     from server.admin._read_grants import read_scopes
-    from server.admin.tokens import DecisionScope, issuer_of
-    from server.cli._up_servers import RestartRequests
-    from server.cli.renewal import TokenRenewal
-    from server.configuration.loader import _remember_home, load_config
-    from server.doctor.files import refuse_if_writable_by_others
+    from server.configuration.loader import load_config
 
     _check_decision_options(decision, new=new_decision)
     check_rule_options(allow_rules=allow_rules, no_rules=no_rules)
-    name, ttl_s = parse_agent_name(agent), parse_lifetime_s(ttl) if ttl else None
-    target, scopes = install_target(host, install, install_in), read_scopes(no_reads=no_reads, drafts=read_drafts)
-    options = _up_options.token_options(allow_rules=allow_rules, no_rules=no_rules, no_reads=no_reads, ttl_s=ttl_s)
+    ttl_s = parse_lifetime_s(ttl) if ttl else None
+    command = _UpCommand(
+        agent=parse_agent_name(agent),
+        host=host,
+        target=install_target(host, install, install_in),
+        read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts),
+        decision=decision,
+        new_decision=new_decision,
+        days=days,
+        ttl_s=ttl_s,
+        allow_rules=allow_rules,
+        no_rules=no_rules,
+        no_reads=no_reads,
+        verbose=verbose,
+        operator=operator,
+        home=home,
+        output=Output(as_json),
+        saves_settings=(url, listen, slack) != (None, None, None),
+        was_running=_is_running(load_config(home)),
+    )
+    _migrate_journal_if_needed(home, command.output)
+    if command.saves_settings:
+        command.save_settings(url, listen, slack)
+    command.save_team_rules()
+    while _wait_for_journal(home) and with_installation(home, command.start_or_join):
+        command = replace(command, decision=None, new_decision=False)
 
-    async def run_up(at: Installation) -> bool:
-        refuse_if_writable_by_others(at.config)
-        issuer_of(at)
-        _remember_home(at.config.home)
-        assert at.config.settings.issuer is not None, "issuer_of checks this"
-        who = acting_operator(at, operator, OperatorVerb.TOKEN_ISSUE)
-        lifetime_s = ttl_s or at.config.settings.issuer.token_ttl_s
-        renewal = TokenRenewal(who=who, agent=name, ttl_s=lifetime_s, allow_rules=allow_rules, home=home)
-        renewal.read_scopes, renewal.allow_short_rules = scopes, not (allow_rules or no_rules)
-        session = UpSession(at, renewal, Output(as_json), host, target, RestartRequests(at))
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _UpCommand:
+    """The checked options of `remit up`. `was_running` says whether another one served the home when this began."""
+
+    agent: str
+    host: McpHost | None
+    target: Path | None
+    read_scopes: tuple[str, ...]
+    decision: str | None
+    new_decision: bool
+    days: float
+    ttl_s: int | None
+    allow_rules: bool
+    no_rules: bool
+    no_reads: bool
+    verbose: bool
+    operator: str | None
+    home: Path | None
+    output: Output
+    saves_settings: bool
+    was_running: bool
+
+    @property
+    def token_options(self) -> list[str]:
+        return _up_options.token_options(
+            allow_rules=self.allow_rules, no_rules=self.no_rules, no_reads=self.no_reads, ttl_s=self.ttl_s
+        )
+
+    @property
+    def asks_for_agent(self) -> bool:
+        return bool(self.host or self.decision or self.new_decision or self.agent != AGENT_DEFAULT)
+
+    def save_settings(self, url: str | None, listen: str | None, slack: str | None) -> None:
+        """Write these options to the home, and say what follows from them."""
+        from server.cli._shared_server import messages, saving
+        from server.configuration.loader import load_config
+
+        before = load_config(self.home)
+        if self.was_running:
+            _up_options.require_options(before.home, self.token_options, opens_decision=self.new_decision)
+        saving.save_options(before, url=url, listen=listen, slack=slack, is_running=self.was_running)
+        for note in messages.consequences(before, load_config(self.home).settings):
+            Output(as_json=False).note(with_home(note, self.home))  # on stderr, also with --json
+        if slack is not None:
+            self.output.note(with_home("Saved the Slack webhook. To check it, run `remit notify test`.", self.home))
+
+    def save_team_rules(self) -> None:
+        """On a shared server, apply --allow-rules or --no-rules to everyone's agents."""
+        from server.configuration.loader import load_config
+
+        config = load_config(self.home)
+        if config.settings.team.is_shared and (self.allow_rules or self.no_rules) and not self.was_running:
+            from server.admin._role_changes import set_team_rules
+
+            set_team_rules(config.home, "all" if self.allow_rules else "none")
+            self.output.note("Saved the choice of rules for everyone's agents, as [team] rules in remit.toml.")
+
+    async def start_or_join(self, at: Installation) -> bool:
+        """Serve until stopped, or apply the options to a running `remit up`. Return True to start again."""
+        from server.admin.tokens import DecisionScope
+
+        session = self._session(at)
         with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
             try:
                 _platform.lock_file(lock.fileno(), wait=False)
             except BlockingIOError:
                 lock.seek(0)
-                if not was_running:  # the other one is starting, so it loads the same servers as this one
-                    session = replace(session, restarts=None)
-                _up_options.require_options(at.config.home, options, opens_decision=new_decision)
-                await session.join(lock.read() or name, decision, new=new_decision, days=days)
+                await self._join(session, lock.read() or self.agent)
                 return False
-            _record_start(at.config, lock, name, options)
+            _record_start(at.config, lock, self.agent, self.token_options)
             _check_ports(at.config)
-            warn_about_operators(at, DecisionScope(agent=name))
-            await renewal.choose_decision(decision, new=new_decision, days=days)
+            warn_about_operators(at, DecisionScope(agent=self.agent))
+            if self.asks_for_agent or session._has_own_agent:
+                await session.renewal.choose_decision(self.decision, new=self.new_decision, days=self.days)
             with _up_protection.holding_console_port(at.config):
-                return await session.run(verbose)
+                return await session.run(self.verbose)
 
-    _migrate_journal_if_needed(home, Output(as_json))
-    was_running = _is_running(load_config(home))
-    while _wait_for_journal(home) and with_installation(home, run_up):
-        decision, new_decision = None, False
+    async def _join(self, session: UpSession, running_agent: str) -> None:
+        if not self.was_running:  # the other one is starting, so it loads the same servers as this one
+            session = replace(session, restarts=None)
+        _up_options.require_options(session.at.config.home, self.token_options, opens_decision=self.new_decision)
+        if self.saves_settings and not self.asks_for_agent:
+            await session._apply_saved_settings()
+        else:
+            await session.join(running_agent, self.decision, new=self.new_decision, days=self.days)
+
+    def _session(self, at: Installation) -> UpSession:
+        from server.admin.tokens import issuer_of
+        from server.cli._up_servers import RestartRequests
+        from server.cli.renewal import TokenRenewal
+        from server.configuration.loader import _remember_home
+        from server.doctor.files import refuse_if_writable_by_others
+
+        refuse_if_writable_by_others(at.config)
+        issuer_of(at)
+        _remember_home(at.config.home)
+        assert at.config.settings.issuer is not None, "issuer_of checks this"
+        renewal = TokenRenewal(
+            who=acting_operator(at, self.operator, OperatorVerb.TOKEN_ISSUE),
+            agent=self.agent,
+            ttl_s=self.ttl_s or at.config.settings.issuer.token_ttl_s,
+            allow_rules=self.allow_rules,
+            allow_short_rules=not (self.allow_rules or self.no_rules),
+            read_scopes=self.read_scopes,
+            home=self.home,
+        )
+        return UpSession(at, renewal, self.output, self.host, self.target, RestartRequests(at))
 
 
 def _check_decision_options(decision: str | None, *, new: bool) -> None:
@@ -197,6 +298,10 @@ def _check_ports(config: Config) -> None:
             if section.port == 0 and name != "metrics":
                 raise CommandFailed("usage", "`remit up` needs fixed ports.", f"Set {setting}.", ExitCode.USAGE)
             bind_listener(section.host, section.port, setting).close()
+    if (team := config.settings.team).is_shared:
+        from server.cli._shared_server.saving import check_listen_address
+
+        check_listen_address(team.host, team.port)
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +323,30 @@ class UpSession:
             raise CommandFailed("no_address", "The gateway's public URL is not configured.", fix)
         return url
 
+    @property
+    def _has_own_agent(self) -> bool:
+        """Whether there is a token to renew. A shared server has an agent of its own only if someone asked for one."""
+        return self.renewal.has_decision or not self.at.config.settings.team.is_shared
+
+    async def _apply_saved_settings(self) -> None:
+        """Let the `remit up` that is already running load what --url, --listen or --slack has saved."""
+        if self.restarts is None:
+            fix = "Run this command again once it has started."
+            raise CommandFailed("already_running", "The settings are saved, but another `remit up` is starting.", fix)
+        if self.restarts.is_needed:
+            await self.restarts.request()
+        data, lines = self._team_steps()
+        self.show({"already_running": True, **data}, ["The running `remit up` now uses these settings.", *lines])
+
+    def _team_steps(self) -> tuple[dict[str, Any], list[str]]:
+        """Return the JSON fields and the next steps of a shared server. Other servers have none."""
+        if not self.at.config.settings.team.is_shared:
+            return {}, []
+        from server.cli._shared_server.messages import next_steps
+
+        data, lines = next_steps(self.at.config.settings)
+        return data, [self._add_home_option_to_advice(line) for line in lines]
+
     async def join(self, running: str, decision: str | None, *, new: bool, days: float) -> None:
         """Apply this command's options to the `remit up` that already serves the agent `running`."""
         restarts = self.restarts if self.restarts and self.restarts.is_needed else None
@@ -228,7 +357,8 @@ class UpSession:
                 "it with them. To open its console, run `remit login`."
             )
             raise CommandFailed("already_running", message, fix)
-        await self.renewal.choose_decision(decision, new=new, days=days)
+        if self.host or decision or new or self._has_own_agent:
+            await self.renewal.choose_decision(decision, new=new, days=days)
         changed = ["The running `remit up` now uses the new access."] if decision or new else []
         if restarts:
             await restarts.request()
@@ -290,6 +420,8 @@ class UpSession:
                 await asyncio.sleep(min(CHECK_S, self.renewal.ttl_s / 4))
 
     async def _renew_token(self) -> None:
+        if not self._has_own_agent:
+            return
         await self.renewal.check()
         with suppress(OSError, KeyFileError):  # the next check tries again
             _up_protection.share_token(self.at.config, self.renewal.file)
@@ -303,7 +435,8 @@ class UpSession:
         rows |= {"Log in": await self._login_link_text()} if console else {}
         rows |= {"": warning} if (warning := _up_protection.console_name_warning(self.at.config)) else {}
         rows |= {f"Site {name}": site.url for name, site in settings.site.items()}
-        rows["Agent"] = f"{renewal.agent} has no access. {renewal.problem}"
+        if self._has_own_agent:
+            rows["Agent"] = f"{renewal.agent} has no access. {renewal.problem}"
         if decision is not None:
             places = {resource.split("/")[1] for each in decision.permissions for resource in each.resources}
             rows["Agent"] = f"{renewal.agent}, until {format_timestamp(decision.valid_until_s * 1000)}"
@@ -318,9 +451,15 @@ class UpSession:
                 rows["May read"] = reads
         rows["Alerts"] = self._add_home_option_to_advice(describe_alerts(self.at.config))
         data, next_steps = self.client()
-        rows["Protection"] = data["protection"] = self._protection_line()
+        team_data, team_steps = self._team_steps()
+        next_steps += team_steps
+        data |= team_data | {"protection": self._protection_line()}
         data |= {"url": self.url, "console_url": console, "agent": renewal.agent, "token_file": str(renewal.file)}
         data |= {"decision_id": decision and decision.dec, "problem": renewal.problem, "processes": processes}
+        if self._has_own_agent:
+            rows["Protection"] = data["protection"]
+        else:
+            data |= {"agent": None, "token_file": None}
         title = f"Remit is running{' with the sandbox' * settings.sandbox.start}. Press Ctrl-C to stop it."
         self.show(data, [title, "", *(f"  {name:13} {value}" for name, value in rows.items()), "", *next_steps, ""])
 
@@ -356,6 +495,8 @@ class UpSession:
         from server.admin.client_files import install
         from server.configuration.loader import own_command
 
+        if self.host is None and self.at.config.settings.team.is_shared:
+            return {}, []
         if self.host is None and (moved := _up_protection.moved_clients(self.at.config)):
             return {}, [f"Next, restart {' and '.join(moved)}, and ask for a change. You approve it in the console."]
         if self.host is None:

@@ -29,3 +29,8 @@ class TeamSection(ConfigSection):
     def is_shared(self) -> bool:
         """Whether several people use this server."""
         return self.url is not None
+
+
+def reachable_host(listen_host: str) -> str:
+    """Return the address at which this machine reaches a listener, which may listen on all addresses."""
+    return {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(listen_host, listen_host)  # noqa: S104 (nothing is bound here)

@@ -74,7 +74,7 @@ class RequestGuard:
         self._security = TransportSecurityMiddleware(security)
 
     async def __call__(self, request: Request) -> None:
-        _reject_ambiguous_headers(request)
+        reject_ambiguous_headers(request)
         answer = await self._security.validate_request(request)
         if answer is not None:
             raise HttpRefused(answer.status_code, standard_refusal(_SECURITY[answer.status_code]))
@@ -91,7 +91,7 @@ def _is_bare_host_and_port(text: str) -> bool:
         return False
 
 
-def _reject_ambiguous_headers(request: Request) -> None:
+def reject_ambiguous_headers(request: Request) -> None:
     """Reject ambiguous duplicate headers and conflicting body lengths (RFC 9112 §6.3)."""
     counted = Counter(name for name, _ in request.headers.raw if name in _ONCE)
     if any(count > 1 for count in counted.values()):
