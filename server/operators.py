@@ -239,5 +239,6 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
             passkeys=tuple(each.passkey() for each in section.passkeys),
             intents=section.intents,
             sites=section.sites,
+            use_systems=section.use_systems,
         )
     return MappingProxyType(found)

@@ -81,6 +81,8 @@ class StoredSignIn:
     hide: is given each new token, to keep it out of the logs.
     """
 
+    _how_to_repair = "Run `remit sign-in`."
+
     def __init__(
         self,
         home: Path,
@@ -109,7 +111,7 @@ class StoredSignIn:
         except TimeoutError:
             return Unsent(code="oauth_unavailable")
         except (KeyFileError, OSError, ValueError):
-            _LOG.warning("%s is missing, damaged, not private or not writable. Run `remit sign-in`.", self.file)
+            _LOG.warning("%s is missing, damaged, not private or not writable. %s", self.file, self._how_to_repair)
             return Unsent(code=SIGN_IN_NEEDED)
         if stored.access_token in ("", self._rejected) or _has_passed(stored.expires_at_s):
             self._rejected = self._rejected if stored.refresh_token else ""  # it is all there is, so try it again later

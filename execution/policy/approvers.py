@@ -56,6 +56,7 @@ class Approver:
     passkeys: tuple[Passkey, ...] = ()
     intents: tuple[str, ...] | None = None
     sites: tuple[str, ...] | None = None
+    use_systems: tuple[str, ...] | None = None
 
     def has_signed(self, message: bytes, signature: str) -> bool:
         """Whether their key or one of their passkeys signed the message, which includes its domain prefix."""
@@ -71,6 +72,13 @@ class Approver:
         """Whether their limits include this intent and site. A wrapped server's name covers all of its tools."""
         named = self.intents is None or intent in self.intents or intent.partition(".")[0] in self.intents
         return named and (self.sites is None or site in self.sites)
+
+    def covers_use(self, intent: str, site: str) -> bool:
+        """Whether the limits for their own agents include this intent and site."""
+        if self.use_systems is None:
+            return self.covers(intent, site)
+        system = site if intent in _BUILT_IN_INTENTS.values() else intent
+        return "*" in self.use_systems or system in self.use_systems
 
     def covers_command(self, root: Command) -> bool:
         """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""

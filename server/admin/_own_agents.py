@@ -18,6 +18,7 @@ from server.admin.connectors import consent_of
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
+from server.operators import known_operators
 
 DAYS: Final = 90
 PROPOSALS: Final = DAYS * 1_000
@@ -47,6 +48,17 @@ def check_agent_name(settings: Settings, signer: str, agent: str) -> None:
             raise CommandFailed("outside_limits", message, "Choose another name.", ExitCode.AUTH)
 
 
+def own_grants(settings: Settings, person: str) -> list[tuple[str, str]]:
+    """Return the intents and places that the person can give their own agents."""
+    roles, signer = settings.operator[person].roles, known_operators(settings).get(f"operator:{person}")
+    grants = [(intent, place) for intent, places in settings.grants().items() for place in places]
+    if OperatorRole.ISSUE in roles:
+        return grants
+    if OperatorRole.USE not in roles or signer is None:
+        return []
+    return [grant for grant in grants if signer.covers_use(*grant)]
+
+
 def is_personal(decision: DecisionRecord) -> bool:
     """Whether its signer connected their own agent with it."""
     consent = consent_of(decision)
@@ -60,7 +72,7 @@ def is_within_use_role(decision: DecisionRecord, signer: Approver, signed_at_ms:
         is_personal(decision)
         and f"operator:{_person_in(decision.agent.removeprefix(AGENT_PREFIX))}" == decision.who
         and decision.queries == (QueryScope(agent=decision.agent),)
-        and all(signer.covers(intent, place) for intent, place in places)
+        and all(signer.covers_use(intent, place) for intent, place in places)
         and all(tuple(read.split("/")[:2]) in places for read in decision.reads)
         and decision.risk_class is RiskClass.MEDIUM
         and decision.budget.uses <= PROPOSALS

@@ -37,8 +37,8 @@ def change_access(
         section = document["operator"][name]
         section["roles"] = after
         if limits is not None:
-            section.pop("intents", None)
-            section.pop("sites", None)
+            for key in ("intents", "sites", "use_systems"):
+                section.pop(key, None)
             section.update(limits)
 
     _edit_config(home, edit_document)

@@ -179,6 +179,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "no_answer": "The Remit server did not respond to the query. Retry shortly.",
         "gateway_unreachable": "The Remit server is unreachable, so nothing was sent. Retry later, or ask the user "
         "to check that `remit up` is running and is not waiting for its database.",
+        "sign_in_needed": "This computer is no longer signed in to Remit. Ask the user to run `remit join` again.",
         "gateway_untrusted": "The Remit server's TLS certificate is not trusted, so nothing was sent. " + _OPERATOR,
         "gateway_elsewhere": "The configured URL redirects or is not a Remit server. Nothing was accepted. Ask the "
         "user to check the URL given to `remit connect`.",

@@ -118,6 +118,12 @@ keys ls
 keys rotate
 keys retire KID --now
 keys operator ben
+join https://remit.example.org --for claude-code
+people invite ann ben --system shop
+people invite carla --approve
+people confirm ann CODE ben CODE
+people set ann --no-approve --system shop
+people rules all
 operator invite ben
 operator invite carla --intent publish --site blog
 operator confirm ben CODE

@@ -19,6 +19,7 @@ SECTIONS: Final = {
         "wrap": CommandIndexEntry("_wrap", "Put an MCP server, API, database or cluster behind Remit."),
         "unwrap": CommandIndexEntry("_unwrap", "Remove wrapped servers, and restore the clients' entries."),
         "up": CommandIndexEntry("up", "Start Remit and connect your agent to it."),
+        "join": CommandIndexEntry("_join", "Connect your MCP client to your team's server."),
         "service": CommandIndexEntry("_service", "Start Remit automatically when you log in."),
         "serve": CommandIndexEntry("processes", "Run the MCP gateway and a worker."),
         "token": CommandIndexEntry("token", "Issue, inspect and revoke agent tokens."),
@@ -55,6 +56,7 @@ SECTIONS: Final = {
         "repeat": CommandIndexEntry("repeat_withdraw", "Run a finished command again as a new command."),
     },
     "Manage access": {
+        "people": CommandIndexEntry("_people", "Invite and manage the people on a shared server."),
         "operator": CommandIndexEntry("_operator", "Invite, list and remove the people who approve."),
         "decision": CommandIndexEntry("decisions", "Manage what agents may propose (also `remit access`)."),
         "rule": CommandIndexEntry("rule", "Manage rules that approve within limits."),
@@ -100,7 +102,7 @@ SECTIONS: Final = {
 }
 _EVERYDAY: Final = {
     "Get started": ("wrap", "up", "login", "demo", "init"),
-    "Approve": ("ls", "approve", "reject", "operator"),
+    "Approve": ("ls", "approve", "reject", "people"),
     "If something goes wrong": ("undo", "freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""

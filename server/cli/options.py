@@ -62,7 +62,9 @@ def with_installation(home: Path | None, work: Callable[[Installation], Awaitabl
     return asyncio.run(open_and_run())
 
 
-_TAKES_HOME: Final = re.compile(r"`(remit (?!connect|keys operator|token header|checkpoint check|[^`]*--home)[^`]+)`")
+_TAKES_HOME: Final = re.compile(
+    r"`(remit (?!connect|join|keys operator|token header|checkpoint check|[^`]*--home)[^`]+)`"
+)
 _UNITS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 

@@ -124,7 +124,9 @@ def bind_listener(host: str, port: int, setting: str) -> socket.socket:
 
 def connect(
     url: Annotated[str, typer.Argument(help="Gateway URL, e.g. https://remit.example.org/mcp.")],
-    token_file: Annotated[Path, typer.Option("--token-file", help="Agent token file, reread on every call.")],
+    token_file: Annotated[
+        Path | None, typer.Option("--token-file", help="Agent token file, reread on every call.")
+    ] = None,
     ca: Annotated[
         Path | None, typer.Option("--ca", help="Certificates to trust instead of the system's (PEM).")
     ] = None,
@@ -137,6 +139,9 @@ def connect(
         bool,
         typer.Option("--brief", help="Give the model a short status and each tool's own result, for fewer tokens."),
     ] = False,
+    sign_in: Annotated[
+        Path | None, typer.Option("--sign-in", help="Renew tokens from this file, which `remit join` writes.")
+    ] = None,
 ) -> None:
     """Connect a stdio MCP client to an HTTP gateway."""
     from adapters.transport.network import Proxy
@@ -148,22 +153,31 @@ def connect(
     if not is_safe_url(url):
         fix = "Use an https:// URL without a query or password. http:// is allowed only for 127.0.0.1 and localhost."
         raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE)
+    source = token_file or sign_in
+    if source is None or (token_file and sign_in):
+        fix = "For a team's server, `remit join` sets up the client."
+        raise CommandFailed("usage", "Pass either --token-file or --sign-in.", fix, ExitCode.USAGE)
+    file = source.expanduser().absolute()
     try:
         via = Proxy.parse(proxy) if proxy else None
     except ValueError:
         raise CommandFailed(
             "usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
         ) from None
+    joined = None
+    if sign_in:
+        from server.transport._joined import open_sign_in
+
+        joined, via = open_sign_in(file, url, ca, via)
     if not url.lower().startswith("https:"):
         via = None  # the gateway is on this machine, and a proxy could read the token
     wire = take_protocol_streams()
     start_logging("info")
-    file = token_file.expanduser().absolute()
-    if not file.exists():
+    if token_file and not file.exists():
         getLogger("remit.server").warning(
             "token file %s does not exist; calls will fail until `remit token issue` creates it", file
         )
-    asyncio.run(run_connect(url, file, wire, installed_version(), ca, via, brief=brief))
+    asyncio.run(run_connect(url, file, wire, installed_version(), ca, via, brief=brief, sign_in=joined))
 
 
 def worker(

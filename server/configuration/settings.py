@@ -191,6 +191,8 @@ class OperatorSection(ConfigSection):
     """Limit the `approve` and `use` roles to these intents, such as `publish`, a wrapped server or `SERVER.TOOL`."""
     sites: tuple[str, ...] | None = None
     """Limit the `approve` and `use` roles to these sites, services or places."""
+    use_systems: tuple[str, ...] | None = None
+    """Give the `use` role these systems (`*` for all) instead of those in `intents` and `sites`."""
 
 
 class RequirementsSection(ConfigSection):

@@ -100,11 +100,16 @@ def _key_approves(visit: OperatorRequest) -> bool:
 
 
 async def join_by_invitation(at: Installation, request: Request, form: Mapping[str, str]) -> dict[str, Any]:
-    """Describe an unused invitation or, given a registration, use it and return the passkey's code."""
+    """Describe an unused invitation or, given a registration, use it and return the passkey's code.
+
+    With the field `wait`, report only whether the invitation is still waiting to be confirmed.
+    """
     invitation_id, registration, proof = (form.get(name, "") for name in ("invitation", "registration", "proof"))
     if not base64url.ALPHABET.issuperset(invitation_id + proof):
         raise CommandFailed(*_UNUSABLE)
     row = await at.store.read(lambda conn: _invitations.find(conn, invitation_id))
+    if "wait" in form:
+        return {"waiting": row is not None and row.expires_at_ms > at.clock.now_ms()}
     if row is None or row.registration is not None or row.expires_at_ms <= at.clock.now_ms():
         raise CommandFailed(*_UNUSABLE)
     if not registration:

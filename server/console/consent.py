@@ -1,4 +1,7 @@
-"""The OAuth consent pages, where an operator chooses what a connector may propose and signs that decision."""
+"""The OAuth consent pages, where an operator chooses what a connector may propose and signs that decision.
+
+On a shared server, people connect their own agents on fixed terms, and choose only among their systems.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +25,18 @@ from capabilities.keys import ACT_DOMAIN
 from capabilities.token import LIFETIME_S_MAX
 from execution.core.events import canonical
 from execution.policy import signed_acts
-from execution.store import authority
+from execution.store import acts, authority
 from execution.store.acts import OperatorAct
-from server.admin import connectors, tokens
+from server.admin import _own_agents, connectors, tokens
 from server.admin._read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
 from server.admin.connectors import Consent, ConsentRequest
 from server.admin.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
 from server.configuration.policy import risk_minimum_of
-from server.configuration.roles import OperatorVerb
+from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed, ExitCode
 from server.machine import new_secret
-from server.operators import approvers_within, check_others_approve, check_role
+from server.operators import approvers_within, check_others_approve, check_role, known_operators
 
 DRAFTS_MAX: Final = 100
 DAYS_MAX: Final = 365
@@ -42,6 +45,12 @@ TOKENS_PER_LIFETIME: Final = 3
 """Sizes the decision's token budget. Clients refresh before a token expires."""
 EXCHANGE_S: Final = 60
 """The least time that a client has to exchange its code."""
+_OWN_AGENT_TERMS: Final = {
+    "days": str(_own_agents.DAYS),
+    "proposals": str(_own_agents.PROPOSALS),
+    "reads": "on",
+    "unpublish": "on",
+}
 _START_AGAIN: Final = "Start connecting again from the application."
 
 
@@ -65,6 +74,8 @@ class ConsentPages:
     async def show_permission_choices(self, visit: OperatorRequest) -> Response:
         """Show who is asking, and the permissions to choose from."""
         client = _validated_client(visit, _parse_consent_request(visit))
+        if _is_own_agent(visit):
+            return _own_agent_page(visit, client)
         agent = "-".join([*re.findall("[a-z0-9]+", client["name"].lower()[:40]), "connector"])
         limits = {"days_max": DAYS_MAX, "proposals_max": PROPOSALS_MAX}
         return render_page(
@@ -74,21 +85,21 @@ class ConsentPages:
     async def prepare(self, visit: OperatorRequest, form: Mapping[str, str]) -> str:
         """Build the unsigned decision and return the path of its confirmation page."""
         request, agent = _parse_consent_request(visit), form.get("agent", "").strip()
-        _validated_client(visit, request)
+        client, personal = _validated_client(visit, request), _is_own_agent(visit)
         grants = [grant for grant in _available_grants(visit) if "/".join(grant) in form]
-        decision = _consent_decision(visit, agent, grants, form)
+        if personal:
+            agent, form = _own_agents.agent_name(visit.operator, client["name"]), _OWN_AGENT_TERMS
+        decision = _consent_decision(visit, agent, grants, form, personal=personal)
         code = f"{decision.decision_id}.{new_secret()}"
         consent = Consent(
             **request.model_dump(exclude={"client_id", "state"}),
             client=connectors.principal_of(request.client_id),
             code_sha256=connectors.sha256(code),
             code_expires_s=decision.opened_at_ms // 1000 + connectors.CODE_TTL_S,
+            personal=personal,
         )
         decision = replace(decision, evidence=canonical([consent.model_dump_json(exclude_defaults=True)]))
-        what = tokens.signed_decision_fields(decision)
-        act = await unsigned_act(
-            visit.at, visit.operator, OperatorVerb.DECISION_OPEN, agent, act_id=decision.decision_id, **what
-        )
+        act = await _unsigned_consent(visit, agent, decision)
         draft = UnsignedConsent(request=request, grants=grants, decision=decision, act=act, code=code)
         self._drafts[visit.session.csrf, act.act_id] = draft
         if len(self._drafts) > DRAFTS_MAX:
@@ -117,9 +128,14 @@ class ConsentPages:
         draft = self._require_draft_decision(visit)
         act = replace(draft.act, signature=form.get("signature", ""))
         _validated_client(visit, draft.request)
-        verify_act(visit.at, act)
-        del self._drafts[visit.session.csrf, act.act_id]
-        await verify_and_record(visit.at, act)
+        if _is_issuer(visit):
+            verify_act(visit.at, act)
+            del self._drafts[visit.session.csrf, act.act_id]
+            await verify_and_record(visit.at, act)
+        else:
+            _verify_own_consent(visit, draft.decision, act)
+            del self._drafts[visit.session.csrf, act.act_id]
+            await visit.at.store.transact(lambda conn: acts.record(conn, act))
         await visit.at.store.transact(lambda conn: authority.open_decision(conn, draft.decision))
         return _redirect_uri(visit, draft.request, code=draft.code)
 
@@ -128,6 +144,53 @@ class ConsentPages:
         if draft is None or visit.now_ms - draft.decision.opened_at_ms > (connectors.CODE_TTL_S - EXCHANGE_S) * 1000:
             raise CommandFailed("unknown_act", f"This request has expired or was already signed. {_START_AGAIN}")
         return draft
+
+
+def _is_issuer(visit: OperatorRequest) -> bool:
+    return OperatorRole.ISSUE in visit.at.config.settings.operator[visit.operator].roles
+
+
+def _is_own_agent(visit: OperatorRequest) -> bool:
+    """Whether the fixed terms for a person's own agent apply. Only the issue role can choose others."""
+    settings = visit.at.config.settings
+    if _is_issuer(visit):
+        return settings.team.is_shared and "custom" not in visit.request.query_params
+    return settings.team.is_shared or OperatorRole.USE in settings.operator[visit.operator].roles
+
+
+def _own_agent_page(visit: OperatorRequest, client: Mapping[str, Any]) -> Response:
+    return render_page(
+        "consent_own.html",
+        visit,
+        **client,
+        agent=_own_agents.agent_name(visit.operator, client["name"]),
+        grants=_available_grants(visit),
+        days=_own_agents.DAYS,
+        proposals=_own_agents.PROPOSALS,
+        may_customize=_is_issuer(visit),
+    )
+
+
+async def _unsigned_consent(visit: OperatorRequest, agent: str, decision: authority.StoredDecision) -> OperatorAct:
+    verb, what = OperatorVerb.DECISION_OPEN, tokens.signed_decision_fields(decision)
+    if _is_issuer(visit):
+        return await unsigned_act(visit.at, visit.operator, verb, agent, act_id=decision.decision_id, **what)
+    _own_agents.check_agent_name(visit.at.config.settings, visit.operator, agent)
+    return OperatorAct(
+        act_id=decision.decision_id,
+        verb=verb,
+        subject=agent,
+        by=decision.opened_by,
+        at_ms=decision.opened_at_ms,
+        what=canonical(what),
+    )
+
+
+def _verify_own_consent(visit: OperatorRequest, decision: authority.StoredDecision, act: OperatorAct) -> None:
+    """Make the check that the issuer repeats for every token."""
+    if not tokens.is_signed(decision, act, known_operators(visit.at.config.settings)):
+        message = f"Nothing was connected: the signature is invalid, or your access has changed. {_START_AGAIN}"
+        raise CommandFailed("bad_signature", message, "", ExitCode.AUTH)
 
 
 def _parse_consent_request(visit: OperatorRequest) -> ConsentRequest:
@@ -145,7 +208,8 @@ def _validated_client(visit: OperatorRequest, request: ConsentRequest) -> dict[s
     registration = connectors.registration_of(request.client_id, settings.connectors)
     if registration is None or not registration.redirects_to(request.redirect_uri):
         raise _usage_error(f"This application or its redirect URI is not allowed. {_START_AGAIN}")
-    check_role(settings, visit.operator, OperatorVerb.DECISION_OPEN)
+    if not _is_own_agent(visit):
+        check_role(settings, visit.operator, OperatorVerb.DECISION_OPEN)
     return {
         "name": registration.name,
         "origin": connectors.origin_of(request.redirect_uri),
@@ -155,11 +219,11 @@ def _validated_client(visit: OperatorRequest, request: ConsentRequest) -> dict[s
 
 
 def _available_grants(visit: OperatorRequest) -> list[tuple[str, str]]:
-    return [(intent, place) for intent, places in visit.at.config.settings.grants().items() for place in places]
+    return _own_agents.own_grants(visit.at.config.settings, visit.operator)
 
 
 def _consent_decision(
-    visit: OperatorRequest, agent: str, grants: list[tuple[str, str]], form: Mapping[str, str]
+    visit: OperatorRequest, agent: str, grants: list[tuple[str, str]], form: Mapping[str, str], *, personal: bool
 ) -> authority.StoredDecision:
     if not grants:
         raise _usage_error("Select at least one permission.")
@@ -176,7 +240,7 @@ def _consent_decision(
     days, uses = _integer_field(form, "days", 1, DAYS_MAX), _integer_field(form, "proposals", 1, PROPOSALS_MAX)
     budget = TOKENS_PER_LIFETIME * days * 86_400 // (issuer.token_ttl_s if issuer else LIFETIME_S_MAX)
     scopes = read_scopes(no_reads=not form.keys() & {"reads", "read_drafts"}, drafts="read_drafts" in form)
-    wanted = tokens.DecisionScope(agent=agent, intents=(), read_scopes=scopes, with_configured_reads=False)
+    wanted = tokens.DecisionScope(agent=agent, intents=(), read_scopes=scopes, with_configured_reads=personal)
     decision = tokens.build_decision(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
     resources = json.loads(decision.resources)
     for intent, place in grants:
@@ -199,9 +263,8 @@ def _check_approvers(visit: OperatorRequest, agent: str, intent: str, place: str
             check_others_approve(settings, (agent, OPERATOR + visit.operator), least.approvals, among=among)
         except CommandFailed as error:
             message = f'"{place}" is high-risk, so you cannot approve these proposals, and too few others can.'
-            raise CommandFailed(
-                error.code, message, "Deselect it, or have another operator sign.", ExitCode.AUTH
-            ) from None
+            otherwise = "have another operator sign" if _is_issuer(visit) else "ask for more approvers"
+            raise CommandFailed(error.code, message, f"Deselect it, or {otherwise}.", ExitCode.AUTH) from None
 
 
 def _integer_field(form: Mapping[str, str], name: str, least: int, most: int) -> int:

@@ -9,7 +9,7 @@ from _remit import _platform
 from _remit._collector import end_start_up
 from adapters.transport.network import Proxy
 from server.transport.mcp_stdio import ProtocolStreams, serve
-from server.transport.stdio_proxy import open_remote_gateway
+from server.transport.stdio_proxy import RenewingTokens, open_remote_gateway
 
 
 async def run_connect(
@@ -21,10 +21,11 @@ async def run_connect(
     proxy: Proxy | None = None,
     *,
     brief: bool = False,
+    sign_in: RenewingTokens | None = None,
 ) -> None:
     """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
     end_start_up()
     stop = asyncio.Event()
     _platform.on_termination(stop.set)
-    async with open_remote_gateway(url, token_file, version, ca, proxy) as gateway:
+    async with open_remote_gateway(url, token_file, version, ca, proxy, sign_in=sign_in) as gateway:
         await serve(gateway.as_server(brief=brief), wire, stop, tools_change=True)

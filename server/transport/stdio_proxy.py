@@ -3,6 +3,8 @@
 Each call rereads the token file and makes one POST, which is sent again only if it was refused for a spent token. A
 lost response is reported as an unknown outcome, distinct from a failed connection or a refusal. The agent can then
 query the status or safely propose again. Errors are returned as tool results, and the process keeps running.
+
+After `remit join`, tokens come from a sign-in instead, and a request whose token was refused is sent once more.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import httpx2
 import mcp_types
@@ -49,6 +51,9 @@ IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
 READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
+_SIGNED_OUT_RELIST_S: Final = 60.0
+_RENEWABLE: Final = frozenset({*CredentialCode, "issued_before_restore"}) - {CredentialCode.CREDENTIAL_IN_ARGUMENTS}
+"""Refusals of a request's token, which the gateway makes before it reads the request."""
 _RENEWAL_S_MAX: Final = 10.0
 """How long a call waits for `remit up` to replace a spent token."""
 _TOKEN_POLL_S: Final = 0.1
@@ -74,10 +79,26 @@ class GatewayResponse:
     document: Mapping[str, Any]
 
 
+class RenewingTokens(Protocol):
+    """A sign-in that renews its own access tokens."""
+
+    async def token(self, *, instead_of: str | None = None) -> str: ...
+    def ended_error(self) -> GatewayRefused: ...
+
+
 class RemoteGateway:
     """A client of a remote gateway. It rereads the token file for each call."""
 
-    def __init__(self, url: str, token_file: Path, client: httpx2.AsyncClient, version: str) -> None:
+    def __init__(
+        self,
+        url: str,
+        token_file: Path,
+        client: httpx2.AsyncClient,
+        version: str,
+        *,
+        sign_in: RenewingTokens | None = None,
+    ) -> None:
+        self._sign_in = sign_in
         self._url = url
         self._token_file = token_file
         self._client = client
@@ -150,11 +171,13 @@ class RemoteGateway:
         while True:
             await asyncio.sleep(_RELIST_S)
             try:
-                if (token := _read_token(self._token_file)) != refused:
+                if self._sign_in or (token := _read_token(self._token_file)) != refused:
                     await self._list_tools()
                     break
             except GatewayRefused as error:
                 refused = token if error.refusal.code in tuple(CredentialCode) else refused
+                if error.refusal.code == "sign_in_needed":
+                    await asyncio.sleep(_SIGNED_OUT_RELIST_S)
             except NoGatewayResponse:
                 continue
         if context.protocol_version in MODERN_PROTOCOL_VERSIONS:
@@ -203,6 +226,8 @@ class RemoteGateway:
             return _parse_tool_result(response, mcp_types.CallToolResult)
 
         try:
+            if self._sign_in:
+                return await send()
             result = await send(token := _read_token(self._token_file))
             return await send() if _awaits_renewal(result) and await self._token_is_replaced(token) else result
         except GatewayRefused as error:
@@ -223,8 +248,22 @@ class RemoteGateway:
     async def _send_rpc_request(
         self, method: str, params: Mapping[str, Any], seconds: float, *, tasks: bool = False, token: str | None = None
     ) -> GatewayResponse:
-        """One request, one answer. Raises GatewayRefused for what was not sent or was refused, and Unanswered."""
-        request = self._build_rpc_request(method, params, token or _read_token(self._token_file), tasks=tasks)
+        """Send a request. Raises GatewayRefused if it was not sent or was refused, and NoGatewayResponse."""
+
+        async def send(token: str) -> GatewayResponse:
+            return await self._post(self._build_rpc_request(method, params, token, tasks=tasks), seconds)
+
+        if self._sign_in is None:
+            return await send(token or _read_token(self._token_file))
+        token = await _current_token(self._sign_in, seconds)
+        response = await send(token)
+        if _needs_new_token(response):
+            response = await send(await _current_token(self._sign_in, seconds, instead_of=token))
+        if _tool_refusal_code(response) in ("decision_closed", "decision_exhausted"):
+            raise self._sign_in.ended_error()
+        return response
+
+    async def _post(self, request: httpx2.Request, seconds: float) -> GatewayResponse:
         try:
             async with asyncio.timeout(seconds):
                 response = await self._client.send(request, stream=True)
@@ -270,7 +309,13 @@ class RemoteGateway:
 
 @asynccontextmanager
 async def open_remote_gateway(
-    url: str, token_file: Path, version: str, ca: Path | None = None, proxy: Proxy | None = None
+    url: str,
+    token_file: Path,
+    version: str,
+    ca: Path | None = None,
+    proxy: Proxy | None = None,
+    *,
+    sign_in: RenewingTokens | None = None,
 ) -> AsyncIterator[RemoteGateway]:
     """Open a client for the gateway at `url`, with no redirects, environment proxies or retries.
 
@@ -287,7 +332,7 @@ async def open_remote_gateway(
     client = httpx2.AsyncClient(
         proxy=via, verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
     )
-    async with client, aclosing(RemoteGateway(url, token_file, client, version)) as gateway:
+    async with client, aclosing(RemoteGateway(url, token_file, client, version, sign_in=sign_in)) as gateway:
         yield gateway
 
 
@@ -302,6 +347,30 @@ def _read_token(path: Path) -> str:
         raise GatewayRefused(token_file_refusal(error)) from None
     except CredentialError as error:
         raise GatewayRefused(credential_refusal(error)) from None
+
+
+async def _current_token(sign_in: RenewingTokens, seconds: float, *, instead_of: str | None = None) -> str:
+    """Return the sign-in's token. A renewal that takes longer than `seconds` continues in the background."""
+    try:
+        async with asyncio.timeout(seconds):
+            return await sign_in.token(instead_of=instead_of)
+    except TimeoutError:
+        raise GatewayRefused(standard_refusal("gateway_unreachable")) from None
+
+
+def _needs_new_token(response: GatewayResponse) -> bool:
+    """Whether the request changed nothing, and may succeed with another token."""
+    refusal = _gateway_refusal(response.document)
+    if refusal is not None:
+        return refusal.code in _RENEWABLE
+    return _tool_refusal_code(response) == "token_exhausted"
+
+
+def _tool_refusal_code(response: GatewayResponse) -> str | None:
+    match response.document:
+        case {"result": {"isError": True, "structuredContent": {"code": str(code), "fix": str()}}}:
+            return code
+    return None
 
 
 def _awaits_renewal(result: mcp_types.CallToolResult | Task) -> bool:

@@ -30,7 +30,11 @@ class BrowserSignIn:
     async def open(self, url: str) -> None:
         require_https(url)
         self._state = _query_parameters(url)["state"]
-        sys.stderr.write(f"Open this page and sign in with the account that Remit should use:\n\n{url}\n\n")
+        self.show(url, "Open this page and sign in with the account that Remit should use:")
+
+    def show(self, url: str, instruction: str) -> None:
+        """Print the URL, and open it if this computer has a browser."""
+        sys.stderr.write(f"{instruction}\n\n{url}\n\n")
         if sys.platform == "darwin" or any(map(environment_variable, ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY"))):
             threading.Thread(target=webbrowser.open, args=(url,), daemon=True).start()
 

@@ -137,9 +137,16 @@ def _with_offline_access(page: str) -> str:
 
 
 async def _run_sign_in_flow(
-    url: str, network: NetworkSettings, client_id: str | None, secret: str | None, options: dict[str, str]
+    url: str,
+    network: NetworkSettings,
+    client_id: str | None,
+    secret: str | None,
+    options: dict[str, str],
+    *,
+    browser: BrowserSignIn | None = None,
+    client_name: str = "Remit",
 ) -> SignIn:
-    browser, storage = BrowserSignIn(), _MemoryTokenStorage()
+    browser, storage = browser or BrowserSignIn(), _MemoryTokenStorage()
 
     async def open_page(page: str) -> None:
         if provider.context.oauth_metadata:  # the redirect names the issuer as it names itself
@@ -157,7 +164,7 @@ async def _run_sign_in_flow(
     )
     with closing(await asyncio.start_server(browser.serve, host, port)) as local:
         redirect_url = options.get("redirect_url") or _redirect_url(local.sockets[0].getsockname()[1])
-        client = {"client_name": "Remit", "redirect_uris": [redirect_url]}
+        client = {"client_name": client_name, "redirect_uris": [redirect_url]}
         if client_id:
             login = {"client_id": client_id, "client_secret": secret}
             storage.client = OAuthClientInformationFull.model_validate({**client, **login})

@@ -2,6 +2,7 @@
 // Creates passkeys and signs with them. capabilities/_passkeys.py describes the formats. Loaded after console.js.
 
 const BATCH_MAX = 50;
+const CONFIRMATION_POLL_MS = 2000;
 const utf8 = (text) => new TextEncoder().encode(text);
 const hashOf = (bytes) => crypto.subtle.digest("SHA-256", bytes);
 const concatenated = (parts) => Uint8Array.from(parts.flatMap((part) => [...new Uint8Array(part)]));
@@ -71,12 +72,25 @@ formHandlers.set("enroll", async (form) => {
   location.assign(result.go);
 });
 
+// `remit join` passes the sign-in that follows the invitation. Any other destination is ignored.
+function signInAfterInvitation() {
+  const path = new URLSearchParams(location.search).get("to");
+  return path?.startsWith("/authorize?") ? path : null;
+}
+
+async function continueWhenConfirmed(invitation, path) {
+  const { waiting } = await post("/join", { invitation, wait: "yes" }).catch(() => ({}));
+  if (waiting === false) location.assign(path);
+  else setTimeout(continueWhenConfirmed, CONFIRMATION_POLL_MS, invitation, path);
+}
+
 // See server/admin/_invitations.py.
 async function openInvitation(form) {
   const secret = utf8(location.hash.slice(1));
   if (!secret.length) return showCode(form, history.state?.code);
   const invitation = encoded(await hashOf(secret));
   const invited = await post("/join", { invitation });
+  document.getElementById("resume").hidden = invited.error !== "invitation_expired";
   if (!invited.operator) throw new Error(invited.say);
   formHandlers.set("join", async () => {
     const registration = await createPasskey(invitation, invited);
@@ -84,7 +98,8 @@ async function openInvitation(form) {
     const proof = encoded(await crypto.subtle.sign("HMAC", key, utf8(registration)));
     const { code, say } = await post("/join", { invitation, registration, proof });
     if (!code) throw new Error(say);
-    history.replaceState({ code }, "", "/join"); // a phone may reload the page while its user is in another app
+    // A phone may reload the page while its user is in another app.
+    history.replaceState({ code, invitation }, "", `/join${location.search}`);
     showCode(form, code);
   });
   document.getElementById("invited-name").textContent = invited.operator;
@@ -99,10 +114,14 @@ function showCode(form, code) {
   const joined = document.getElementById("joined");
   joined.hidden = false;
   joined.focus();
+  const next = signInAfterInvitation();
+  document.getElementById("waiting").hidden = !next;
+  if (next) continueWhenConfirmed(history.state.invitation, next);
 }
 
 const joinForm = document.getElementById("join");
 if (joinForm) {
+  for (const link of document.querySelectorAll('a[href="/login"]')) link.href = signInAfterInvitation() ?? "/login";
   submit(joinForm, () => openInvitation(joinForm));
   addEventListener("hashchange", () => location.hash === "#main" || location.reload());
 }
