@@ -19,14 +19,12 @@ from cryptography.fernet import Fernet, InvalidToken
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.marker_table import MarkerTable
 from adapters._database.preview.forecast import timeout_s
 from remit import Call, Conflict, Rejected, Result, Unavailable
 
-KEPT_DAYS: Final = 31
-"""Just above the time for which Remit keeps the key."""
 ALREADY_UNDONE: Final = "already_undone"
 UNDONE_MESSAGE: Final = "The database shows that this command ran and was undone afterwards. It is not run again."
-_CLEARED_PER_WRITE: Final = 20
 
 
 def new_secret(_: Call[Any, Any]) -> str:
@@ -69,28 +67,29 @@ class Marker:
     secret: str | None = None
     undo_key: str = ""
 
-    async def run(self, sql: str, *parameters: object) -> list[Any]:
-        """Run a statement in which MARKER stands for the table, and `$1` for the first parameter."""
-        text = sql.replace("$", "?") if self.session.settings.is_sqlite else sql
-        return (await self.session.run(text.replace("MARKER", self.session.settings.marker, 2), parameters)).rows
+    @property
+    def _table(self) -> MarkerTable:
+        return MarkerTable.of(self.session.settings.kind)(self.session)
 
     async def claim(self) -> Record | None:
         """Insert the marker, or lock and return the existing one. An attempt in progress is awaited."""
-        if await self.run("INSERT INTO MARKER (key) VALUES ($1) ON CONFLICT DO NOTHING RETURNING key", self.key):
+        if await self._table.claim(self.key):
             return None
         return await self.record(locks=True)
 
     async def record(self, *, locks: bool = False) -> Record | None:
         """Return the marker's unencrypted part, or None if there is no marker."""
-        lock = " FOR UPDATE" if locks and not self.session.settings.is_sqlite else ""
-        rows = await self.run(f"SELECT summary, written_at FROM MARKER WHERE key = $1{lock}", self.key)
+        lock = self._table.lock if locks else ""
+        rows = await self._table.run(f'SELECT summary, written_at FROM MARKER WHERE "key" = $1{lock}', self.key)
         if not rows:
             return None
         counts = json.loads(rows[0][0])
         command = counts.pop("command", "")
         is_undone = counts.pop("undone", False)
         if not command and not is_undone:
-            is_undone = bool(await self.run("SELECT 1 FROM MARKER WHERE key = $1 AND summary <> ''", self.undo_key))
+            is_undone = bool(
+                await self._table.run("SELECT 1 FROM MARKER WHERE \"key\" = $1 AND summary <> ''", self.undo_key)
+            )
         return Record(counts, command, is_undone, written_at=rows[0][1])
 
     async def document(self) -> dict[str, Any] | None:
@@ -105,51 +104,30 @@ class Marker:
 
     async def payload(self) -> bytes | None:
         """Return the stored payload, or None if there is none."""
-        return next(iter(await self._payloads("key = $1", self.key)), None)
+        return next(iter(await self._table.payloads('"key" = $1', self.key)), None)
 
     async def payloads_since(self, suffix: str, limit: int) -> list[bytes]:
         """Return the newest payloads that were stored after this marker, under keys that end in `suffix`."""
-        since = "written_at >= (SELECT written_at FROM MARKER WHERE key = $1)"
-        return await self._payloads(
-            f"{since} AND key LIKE $2 ORDER BY written_at DESC LIMIT {limit}", self.key, f"%{suffix}"
+        since = 'written_at >= (SELECT written_at FROM MARKER WHERE "key" = $1)'
+        return await self._table.payloads(
+            f'{since} AND "key" LIKE $2 ORDER BY written_at DESC LIMIT {limit}', self.key, f"%{suffix}"
         )
-
-    async def _payloads(self, condition: str, *parameters: object) -> list[bytes]:
-        as_hex = "hex(payload)" if self.session.settings.is_sqlite else "encode(payload, 'hex')"
-        rows = await self.run(f"SELECT {as_hex} FROM MARKER WHERE payload IS NOT NULL AND {condition}", *parameters)
-        return [bytes.fromhex(row[0]) for row in rows]
 
     async def store(self, key: str, *, payload: bytes) -> None:
         """Store a payload in a row of the marker table that stands for no write. It expires like the others."""
-        await self.run(
-            "INSERT INTO MARKER (key, summary, payload) VALUES ($1, '{}', $2) "
-            "ON CONFLICT (key) DO UPDATE SET payload = excluded.payload, written_at = CURRENT_TIMESTAMP",
-            key,
-            payload,
-        )
+        await self._table.store(key, "{}", payload)
 
     async def mark_undone(self, record: Record) -> None:
         """Record that the write no longer stands."""
-        await self.run(
-            "UPDATE MARKER SET summary = $2 WHERE key = $1", self.key, replace(record, is_undone=True).summary
+        await self._table.run(
+            'UPDATE MARKER SET summary = $2 WHERE "key" = $1', self.key, replace(record, is_undone=True).summary
         )
 
     async def commit(self, record: Record, document: Mapping[str, Any]) -> Result:
         """Fill in the marker, clear some expired ones, and commit the transaction."""
         payload = Fernet(self.secret).encrypt(zlib.compress(json.dumps(document).encode(), 1)) if self.secret else None
-        await self.run(
-            "UPDATE MARKER SET summary = $2, payload = $3, written_at = CURRENT_TIMESTAMP WHERE key = $1",
-            self.key,
-            record.summary,
-            payload,
-        )
-        is_sqlite = self.session.settings.is_sqlite
-        expired = f"datetime('now', '-{KEPT_DAYS} days')" if is_sqlite else f"now() - interval '{KEPT_DAYS} days'"
-        oldest = (
-            f"SELECT key FROM MARKER WHERE payload IS NOT NULL AND written_at < {expired} "
-            f"ORDER BY written_at LIMIT {_CLEARED_PER_WRITE}{'' if is_sqlite else ' FOR UPDATE SKIP LOCKED'}"
-        )
-        await self.run(f"UPDATE MARKER SET payload = NULL WHERE key {'IN' if is_sqlite else '= ANY'} ({oldest})")
+        await self._table.store(self.key, record.summary, payload)
+        await self._table.clear_expired()
         await self.session.commit()
         return self._result(record, document)
 

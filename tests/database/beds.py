@@ -187,7 +187,7 @@ class SqliteBed(Bed):
 
 
 class MysqlBed(Bed):
-    """A new MySQL or MariaDB database. Its owner can create logins and `remit_` databases, but has no SUPER right.
+    """A new MySQL or MariaDB database. Its owner can create logins, but has no SUPER right.
 
     `sql` runs as root, because only SUPER can create triggers while MySQL writes a binary log. With `is_portable` it
     takes the SQL that tests share with the other databases.
@@ -209,8 +209,7 @@ class MysqlBed(Bed):
         server.sql(
             f"""CREATE DATABASE {self.name} CHARACTER SET utf8mb4;
             CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT CREATE USER ON *.* TO {self.owner};
-            GRANT ALL ON {self.name}.* TO {self.owner} WITH GRANT OPTION;
-            GRANT ALL ON `remit%`.* TO {self.owner} WITH GRANT OPTION"""
+            GRANT ALL ON {self.name}.* TO {self.owner} WITH GRANT OPTION"""
         )
 
     def session(self):
@@ -239,9 +238,7 @@ class MysqlBed(Bed):
         return run_script(self._kept, query)
 
     def settings(self, **options):
-        from adapters._database.mysql.marker_table import MysqlMarkerTable
-
-        from adapters._database.mysql import catalog_procedure
+        from adapters._database.mysql import catalog_procedure, marker_table
 
         reader, writer = self._logins
         defaults = {"url": self.url, "marker_schema": f"remit_{self.name}", "reader": reader, "writer": writer}
@@ -252,8 +249,7 @@ class MysqlBed(Bed):
             "SET sql_mode = 'ANSI_QUOTES,STRICT_ALL_TABLES'",
             *(f"CREATE USER IF NOT EXISTS {login} IDENTIFIED BY '{PASSWORD}'" for login in self._logins),
             f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {reader}, {writer}",
-            f"CREATE DATABASE IF NOT EXISTS {settings.marker_schema}",
-            *MysqlMarkerTable().create_statements(settings),
+            marker_table.create_statement(settings),
             f"GRANT SELECT, INSERT, UPDATE ON {settings.marker} TO {writer}",
             f"DROP PROCEDURE IF EXISTS {procedure}",
             catalog_procedure.create_statement(settings),
@@ -270,7 +266,7 @@ class MysqlBed(Bed):
             tables[table].append(column)
         for table, columns in tables.items():
             visible = [column for column in columns if not settings.hides(self.name, table, column)]
-            if visible:
+            if visible and not table.startswith(settings.marker_schema):
                 only = "" if visible == columns else f"({', '.join(map(quoted, visible))})"
                 yield f"GRANT SELECT {only} ON {quoted(table)} TO {settings.reader}"
                 yield f"GRANT SELECT, INSERT, UPDATE, DELETE ON {quoted(table)} TO {settings.writer}"
@@ -282,6 +278,6 @@ class MysqlBed(Bed):
 
     def drop(self):
         self.server.sql(
-            f"""SET lock_wait_timeout = 60; DROP DATABASE IF EXISTS remit_{self.name}; DROP DATABASE {self.name};
+            f"""SET lock_wait_timeout = 60; DROP DATABASE {self.name};
             DROP USER IF EXISTS {self.owner}, {", ".join(self._logins)}"""
         )

@@ -45,7 +45,9 @@ def dump(db):
         )
         return {name: sorted(map(repr, db.sql(f"SELECT * FROM {quoted(name)}"))) for (name,) in db.sql(listed)}
     if db.is_mysql:
-        names = [name for name, _ in db.read("SHOW FULL TABLES WHERE Table_type <> 'VIEW'")]
+        names = [
+            name for name, _ in db.read("SHOW FULL TABLES WHERE Table_type <> 'VIEW'") if not name.startswith("remit_")
+        ]
         return {name: sorted(map(repr, db.read(f"SELECT * FROM `{name.replace('`', '``')}`"))) for name in names}
     rows = """
         SELECT schemaname || '.' || tablename, query_to_xml(

@@ -9,17 +9,19 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Self
 
 from adapters._database.connection.client import Database
+from adapters._database.connection.session import Session
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, by_table, known, pick
 from adapters._database.rows.dialect import column_list
 from adapters._database.rows.source import RowSource
 from adapters._database.side_effects.counters import RowCounter
 from adapters._database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
+from adapters._database.side_effects.monitor import Counters, Monitor
 from adapters._database.side_effects.savepoint import rolled_back
 from adapters._database.statement.clauses import Action
 from remit import Rejected
@@ -27,6 +29,14 @@ from remit import Rejected
 SCANNED_BYTES_MAX: Final = 16 * 2**20
 """A larger table is searched only for the listed rows and the rows that they refer to."""
 _PARENT_LEVELS: Final = 2
+_COUNTERS: Final = """
+SELECT '"' || replace(nspname, '"', '""') || '"."' || replace(relname, '"', '""') || '"', sum(i), sum(u), sum(d)
+FROM (SELECT oid, pg_stat_get_xact_tuples_inserted(oid) AS i, pg_stat_get_xact_tuples_updated(oid) AS u,
+             pg_stat_get_xact_tuples_deleted(oid) AS d
+      FROM pg_class WHERE relkind = 'r' AND relnamespace <> 'pg_catalog'::regnamespace OFFSET 0) changed
+JOIN pg_class root ON root.oid = coalesce(pg_partition_root(changed.oid)::oid, changed.oid)
+JOIN pg_namespace n ON n.oid = relnamespace WHERE i + u + d > 0 GROUP BY 1
+"""
 _SIZE: Final = """
 WITH RECURSIVE below(oid) AS (
   SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND relname = $2
@@ -45,12 +55,21 @@ _IS_OWN_VERSION: Final = (
 
 
 @dataclass(frozen=True)
-class PostgresqlMonitor:
+class PostgresqlMonitor(Monitor):
     """Compares the writer's view with the reader's."""
 
     writer: RowSource
     database: Database
     counter: RowCounter
+
+    @classmethod
+    async def start(cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool) -> Self:
+        return cls(writer, database, await RowCounter.start(writer))
+
+    @staticmethod
+    async def counters(session: Session) -> Counters:
+        rows = (await session.run(_COUNTERS)).rows
+        return {row[0]: (int(row[1]), int(row[2]), int(row[3])) for row in rows}
 
     async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
         """Return the tables with more changes than expected."""

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable
 
 from adapters._database.rows.cascades import Cascade
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.dialect import WHOLE_DATABASE, Counters
 from adapters._database.rows.source import RowSource
+from adapters._database.side_effects.monitor import WHOLE_DATABASE, Counters, Monitor
 
 
 def _ancestors(tables: Iterable[Table]) -> dict[str, str]:
@@ -16,8 +16,12 @@ def _ancestors(tables: Iterable[Table]) -> dict[str, str]:
     return {heir: table.root for table in sorted(tables, key=lambda each: len(each.heirs)) for heir in table.heirs}
 
 
+async def _read(source: RowSource) -> Counters:
+    return await Monitor.of(source.session.settings.kind).counters(source.session)
+
+
 class RowCounter:
-    """Counts from `start` on. PostgreSQL's counters can include earlier transactions of the same session."""
+    """Counts from `start` on. The database's counters can include earlier transactions of the same session."""
 
     def __init__(self, source: RowSource, baseline: Counters) -> None:
         self._source = source
@@ -26,13 +30,13 @@ class RowCounter:
     @classmethod
     async def start(cls, source: RowSource) -> RowCounter:
         """Read the baseline."""
-        return cls(source, await source.dialect.counters(source.session))
+        return cls(source, await _read(source))
 
     async def changed(self, parents: Iterable[Table] = ()) -> Counters:
         """Return the rows inserted, updated and deleted since the start. `parents` include their inheriting tables."""
         ancestors = _ancestors(parents)
         found: dict[str, tuple[int, int, int]] = {}
-        for root, (inserted, updated, deleted) in (await self._source.dialect.counters(self._source.session)).items():
+        for root, (inserted, updated, deleted) in (await _read(self._source)).items():
             before = self._baseline.get(root, (0, 0, 0))
             family = ancestors.get(root, root)
             total = found.get(family, (0, 0, 0))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange, pick
@@ -62,13 +62,6 @@ def _is_filled_in(table: Table, name: str) -> bool:
     """Whether a column gets a new value each time that a row is inserted, such as a serial number or a time."""
     column = table.columns[name]
     return column.is_serial or column.is_generated or "(" in column.default or column.base.startswith("timestamp")
-
-
-class Monitor(Protocol):
-    """Reads one kind of database's own record of the open transaction."""
-
-    async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
-        """Return the tables with more changes than expected. Their counts are the excess, but `rows` has all rows."""
 
 
 def excess(table: Table, counts: Counter[Action], expected: Counts) -> Counter[Action]:

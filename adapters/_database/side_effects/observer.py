@@ -7,13 +7,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from adapters._database.connection.client import Database
-from adapters._database.postgresql.side_effects import PostgresqlMonitor
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, RowId, Unknown, by_table, known, pick
 from adapters._database.rows.source import RowSource
-from adapters._database.side_effects.counters import RowCounter
-from adapters._database.side_effects.model import Counts, Monitor, TableEffect
-from adapters._database.sqlite.side_effects import SqliteMonitor
+from adapters._database.side_effects.model import Counts, TableEffect
+from adapters._database.side_effects.monitor import Monitor
 
 
 @dataclass(frozen=True)
@@ -31,9 +29,8 @@ class Observer:
         writer = replace(writer, locks=False)
         if not any(table.triggers for table in tables):
             return cls(writer, None)
-        if writer.dialect.is_sqlite:
-            return cls(writer, await SqliteMonitor.start(writer, tables, keeps_rows=keeps_rows))
-        return cls(writer, PostgresqlMonitor(writer, database, await RowCounter.start(writer)))
+        monitor = Monitor.of(database.settings.kind)
+        return cls(writer, await monitor.start(writer, database, tables, keeps_rows=keeps_rows))
 
     async def side_effects(self, listed: Sequence[RowChange], unlisted: Counts) -> list[TableEffect]:
         """Return what has changed so far besides the `listed` changes, which are in order, and `unlisted` rows."""

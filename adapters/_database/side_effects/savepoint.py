@@ -22,6 +22,6 @@ async def rolled_back(session: Session) -> AsyncIterator[None]:
 
 
 async def _roll_back(session: Session) -> None:
-    """Raises Rejected if SQLite has ended the whole transaction, as after a trigger's RAISE(ROLLBACK)."""
+    """Raises Rejected if the database has ended the whole transaction, as a trigger can make it do."""
     await session.run("ROLLBACK TO SAVEPOINT remit_trial")
     await session.run("RELEASE SAVEPOINT remit_trial")

@@ -7,14 +7,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Self
 
+from adapters._database.connection.client import Database
+from adapters._database.connection.session import Session
 from adapters._database.rows.cascades import BLOCKING
 from adapters._database.rows.catalog import Name, Table
 from adapters._database.rows.changes import Row, RowChange, RowId, known, pick
 from adapters._database.rows.dialect import column_list
 from adapters._database.rows.source import RowSource
 from adapters._database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
+from adapters._database.side_effects.monitor import WHOLE_DATABASE, Counters, Monitor
 from adapters._database.statement.clauses import Action
 from adapters._database.statement.text import fold, tokenize
 
@@ -37,14 +40,14 @@ class _Log:
 
 
 @dataclass(frozen=True)
-class SqliteMonitor:
+class SqliteMonitor(Monitor):
     """Reads the logs of the tables that triggers can reach."""
 
     writer: RowSource
     logs: Sequence[_Log]
 
     @classmethod
-    async def start(cls, writer: RowSource, tables: Collection[Table], *, keeps_rows: bool) -> SqliteMonitor:
+    async def start(cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool) -> Self:
         """Start to log the tables that the triggers of these tables can reach."""
         logs = []
         for index, table in enumerate(await _reachable(writer, tables)):
@@ -52,6 +55,10 @@ class SqliteMonitor:
             logs.append(_Log(f"remit_log_{index}", table, columns))
             await _create(writer, logs[-1])
         return cls(writer, logs)
+
+    @staticmethod
+    async def counters(session: Session) -> Counters:
+        return {WHOLE_DATABASE: (0, (await session.run("SELECT total_changes()")).rows[0][0], 0)}
 
     async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
         """Return the tables with more changes than expected."""
@@ -108,6 +115,6 @@ async def _reachable(writer: RowSource, tables: Collection[Table]) -> list[Table
 
 
 async def _named_by_triggers(writer: RowSource, table: Table) -> list[Name]:
-    tokens = (token for trigger in table.triggers for token in tokenize(trigger.code, is_sqlite=True).tokens)
+    tokens = (token for trigger in table.triggers for token in tokenize(trigger.code, "sqlite").tokens)
     resolved = await writer.catalog.resolve(writer.session, {("", fold(token.text)) for token in tokens})
     return list(resolved.values())

@@ -1,71 +1,46 @@
 """Writes the rows of an undo, and checks the result."""
 
-# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
-
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from graphlib import CycleError, TopologicalSorter
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, RowId, by_table, known, pick
-from adapters._database.rows.dialect import column_list
 from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource
-from adapters._database.settings import quoted
+from adapters._database.undo.restorer import Restorer
 from remit import Rejected
 
 
 async def restore(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> None:
     """Make these changes, step by step. Raises Rejected unless the rows then have their values."""
-    is_sqlite = source.dialect.is_sqlite
-    await source.session.run("PRAGMA defer_foreign_keys = ON" if is_sqlite else "SET CONSTRAINTS ALL DEFERRED")
+    restorer = Restorer.of(source.session.settings.kind)(source)
     refilled = {change.table for step in steps for change in step if change.before is None}
+    await restorer.begin()
     for step in steps:
         for table, changes in by_table(each for each in step if each.after is None).items():
-            await _delete(source, table, table.key, [change.row for change in changes])
+            await restorer.delete(table, [change.row for change in changes])
         for table, changes in by_table(each for each in step if each.action == "update" and not each.cause).items():
-            await _update(source, table, changes)
-        await _insert(source, by_table(each for each in step if each.before is None), refilled)
+            await _update(restorer, table, changes)
+        await _insert(restorer, by_table(each for each in step if each.before is None), refilled)
         groups = by_table(step)
         for table, changes in groups.items():
-            await _update(source, table, await _remaining(source, table, changes))
+            await _update(restorer, table, await _remaining(source, table, changes))
         for table, changes in groups.items():
             await _require_restored(source, table, changes)
-    if not is_sqlite:
-        await source.session.run("SET CONSTRAINTS ALL IMMEDIATE")
+    await restorer.finish()
 
 
-def _values(source: RowSource, table: Table, columns: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    stored = [[value if isinstance(value, str) else None for value in row] for row in rows]
-    return source.dialect.values([table.columns[name] for name in columns], stored)
-
-
-def _join(columns: Sequence[str]) -> str:
-    return " AND ".join(f"t.{quoted(name)} = v.column{index + 1}" for index, name in enumerate(columns))
-
-
-async def _delete(source: RowSource, table: Table, columns: Sequence[str], rows: Iterable[Row]) -> None:
-    values = _values(source, table, columns, (pick(row, columns) for row in rows))
-    await source.session.run(
-        f"DELETE FROM {table.sql} WHERE ({column_list(columns)}) IN (SELECT * FROM ({values}) AS v)"
-    )
-
-
-async def _update(source: RowSource, table: Table, changes: Sequence[RowChange]) -> None:
+async def _update(restorer: Restorer, table: Table, changes: Sequence[RowChange]) -> None:
     batches: defaultdict[tuple[object, tuple[str, ...]], list[RowChange]] = defaultdict(list)
     is_ordered = _passes_on_unique_values(table, changes)
     for index, change in enumerate(changes):
         batches[index if is_ordered else None, change.written].append(change)
-    for (_, written), batch in batches.items():
-        rows = ((*change.id, *pick(change.row, written)) for change in batch)
-        values = _values(source, table, (*table.key, *written), rows)
-        assignments = ", ".join(f"{quoted(name)} = v.column{len(table.key) + n + 1}" for n, name in enumerate(written))
-        await source.session.run(
-            f"UPDATE {table.sql} AS t SET {assignments} FROM ({values}) AS v WHERE {_join(table.key)}"
-        )
+    for batch in batches.values():
+        await restorer.update(table, batch)
 
 
 def _passes_on_unique_values(table: Table, changes: Sequence[RowChange]) -> bool:
@@ -78,30 +53,23 @@ def _passes_on_unique_values(table: Table, changes: Sequence[RowChange]) -> bool
     return False
 
 
-async def _insert(source: RowSource, groups: Mapping[Table, Sequence[RowChange]], refilled: Collection[Table]) -> None:
-    """Insert parents first. PostgreSQL checks a cycle of tables as a whole if one statement fills them all."""
-    statements = {}
-    for table, changes in groups.items():
-        columns = changes[0].written
-        values = _values(source, table, columns, (pick(change.row, columns) for change in changes))
-        overriding = "" if source.dialect.is_sqlite else " OVERRIDING SYSTEM VALUE"
-        statements[table] = f"INSERT INTO {table.sql} ({column_list(columns)}){overriding} {values}"
+async def _insert(restorer: Restorer, groups: Mapping[Table, Sequence[RowChange]], refilled: Collection[Table]) -> None:
+    """Insert rows, parents first."""
+    source = restorer.source
     parents = {child: [each for each in groups if each is not child and _refers(child, each)] for child in groups}
     try:
         order = list(TopologicalSorter(parents).static_order())
     except CycleError:
         order = list(groups)
-        if not source.dialect.is_sqlite:
-            ctes = ", ".join(f"step{index} AS ({sql})" for index, sql in enumerate(statements.values()))
-            await source.session.run(f"WITH {ctes} SELECT 1")
+        if await restorer.insert_cycle(groups):
             return
     for table in order:
         earlier = await _children(source, table, groups[table], refilled)
-        await source.session.run(statements[table])
+        await restorer.insert(table, groups[table])
         # A trigger that gives each new row a child would duplicate the children that the undo is about to restore.
         for child, rows in (await _children(source, table, groups[table], refilled)).items():
             if added := [row for row_id, row in rows.items() if row_id not in earlier[child]]:
-                await _delete(source, child, child.key, added)
+                await restorer.delete(child, added)
 
 
 def _refers(child: Table, parent: Table) -> bool:

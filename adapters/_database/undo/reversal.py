@@ -39,7 +39,7 @@ class Reversal:
 async def plan_reversal(source: RowSource, saved: Saved, attribution: Attribution) -> Reversal:
     """Check the whole undo before any of it runs, and add it to the source's overlay."""
     reversal = Reversal()
-    with without_hidden_values({change.table for change in saved.left}):
+    with without_hidden_values({change.table for change in saved.left}, source.session.settings.kind):
         for table, left in by_table(saved.left).items():
             reversal.is_provisional |= not await _is_as_left(source, table, left, attribution)
         for step in reversed(saved.steps):

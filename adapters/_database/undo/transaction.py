@@ -87,7 +87,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     tables = {change.table for change in reversal.changes}
     observer = await Observer.start(source, call.client, tables)
     counter = await RowCounter.start(source)
-    with without_hidden_values(tables):
+    with without_hidden_values(tables, source.session.settings.kind):
         await restore(source, reversal.steps)
     unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
     if reached := await counter.unexplained(reversal.cascades, only={each.root for some in unseen for each in some}):

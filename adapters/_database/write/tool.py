@@ -25,6 +25,9 @@ from adapters._database.undo import saved_rows
 from adapters._database.undo import transaction as undo
 from adapters._database.undo.rehearsal import NotUndoable, require_undoable
 from adapters._database.write import commit, repeats
+from adapters._database.write.verification import (
+    CHANGED,
+)
 from remit import Call, Preview, Rejected, Result, Undo, Write
 
 STATEMENTS_MAX: Final = 100
@@ -112,9 +115,9 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
 def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected, lost: Record | None) -> Forecast:
     """Return the forecast if it is the approved one. The marker of a lost command must have been shown too."""
     if isinstance(found, Rejected):
-        raise found if found.code == "timeout" else Rejected(commit.CHANGED, found.message)
+        raise found if found.code == "timeout" else Rejected(CHANGED, found.message)
     if found.state + (lost.state_suffix if lost else "") != call.approved:
-        raise Rejected(commit.CHANGED, "The rows were changed after the approval. Nothing was written.")
+        raise Rejected(CHANGED, "The rows were changed after the approval. Nothing was written.")
     return found
 
 

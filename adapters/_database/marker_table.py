@@ -1,0 +1,61 @@
+"""The table of markers, whose SQL each database provides."""
+
+# ruff: noqa: S608 (the table's name is quoted, and values are parameters)
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from typing import Any, Final
+
+from adapters._database.connection.session import Session
+from adapters._database.parts import Part
+
+KEPT_DAYS: Final = 31
+"""Just above the time for which Remit keeps the key."""
+CLEARED_PER_WRITE: Final = 20
+
+
+class MarkerTable(Part):
+    """The marker table in one transaction. The default methods need ON CONFLICT and RETURNING.
+
+    Attributes:
+        placeholder: What precedes the number of a parameter.
+        lock: The clause that locks the rows of a query.
+        payload_hex: The expression for a payload in hexadecimal.
+    """
+
+    module = "marker_table"
+    placeholder = "?"
+    lock = " FOR UPDATE"
+    payload_hex = "hex(payload)"
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+
+    async def run(self, sql: str, *parameters: object) -> list[Any]:
+        """Run a statement in which MARKER stands for the table, and `$1` for the first parameter."""
+        text = sql.replace("$", self.placeholder).replace("MARKER", self.session.settings.marker)
+        return (await self.session.run(text, parameters)).rows
+
+    async def claim(self, key: str) -> bool:
+        """Insert an empty marker, and return whether it is new. Waits for a transaction that holds the key."""
+        return bool(await self.run("INSERT INTO MARKER (key) VALUES ($1) ON CONFLICT DO NOTHING RETURNING key", key))
+
+    async def store(self, key: str, summary: str, payload: bytes | None) -> None:
+        """Insert or replace a row."""
+        await self.run(
+            "INSERT INTO MARKER (key, summary, payload) VALUES ($1, $2, $3) ON CONFLICT (key) DO UPDATE "
+            "SET summary = excluded.summary, payload = excluded.payload, written_at = CURRENT_TIMESTAMP",
+            key,
+            summary,
+            payload,
+        )
+
+    async def payloads(self, condition: str, *parameters: object) -> list[bytes]:
+        """Return the payloads of the rows that meet a condition."""
+        query = f"SELECT {self.payload_hex} FROM MARKER WHERE payload IS NOT NULL AND {condition}"
+        return [bytes.fromhex(row[0]) for row in await self.run(query, *parameters)]
+
+    @abstractmethod
+    async def clear_expired(self) -> None:
+        """Remove the oldest few payloads that have expired, without waiting for a lock. Their keys stay."""

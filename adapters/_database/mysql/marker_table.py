@@ -1,0 +1,76 @@
+"""The marker table on MySQL and MariaDB."""
+
+# ruff: noqa: S608 (the table's name is quoted, and values are parameters)
+
+from __future__ import annotations
+
+from typing import Final
+
+from adapters._database.marker_table import CLEARED_PER_WRITE, KEPT_DAYS, MarkerTable
+from adapters._database.settings import Settings
+
+PIECE_BYTES: Final = 2**20
+"""A statement must fit in `max_allowed_packet`, so a longer payload continues in the rows KEY#1, KEY#2 and so on."""
+_STORE: Final = f"""
+INSERT INTO MARKER (`key`, summary, payload, written_at, expires_at)
+VALUES ($1, $2, $3, UTC_TIMESTAMP(6), UTC_TIMESTAMP() + INTERVAL {KEPT_DAYS} DAY)
+ON DUPLICATE KEY UPDATE
+  summary = VALUES(summary), payload = VALUES(payload), written_at = VALUES(written_at), expires_at = VALUES(expires_at)
+"""
+
+
+def create_statement(settings: Settings) -> str:
+    """Return the statement that creates the table. `expires_at` is cleared with the payload."""
+    return (
+        f"CREATE TABLE IF NOT EXISTS {settings.marker} (`key` varchar(255) PRIMARY KEY, "
+        "written_at datetime(6) NOT NULL, expires_at datetime, summary text NOT NULL, payload mediumblob, "
+        "INDEX (written_at), INDEX (expires_at)) ENGINE = InnoDB CHARACTER SET ascii COLLATE ascii_bin"
+    )
+
+
+class MysqlMarkerTable(MarkerTable):
+    """Markers in the application's database."""
+
+    async def claim(self, key: str) -> bool:
+        # A plain INSERT would take a shared lock on a duplicate, and two waiting attempts would then deadlock.
+        await self.run(
+            "INSERT INTO MARKER (`key`, summary, written_at) VALUES ($1, '', UTC_TIMESTAMP(6)) "
+            "ON DUPLICATE KEY UPDATE summary = summary",
+            key,
+        )
+        return bool(await self.run("SELECT 1 FROM MARKER WHERE `key` = $1 AND summary = '' FOR UPDATE", key))
+
+    async def store(self, key: str, summary: str, payload: bytes | None) -> None:
+        if payload is None:
+            await self.run(_STORE, key, summary, None)
+            return
+        # The last piece is shorter than the others, even if that makes it empty.
+        first, *rest = (payload[start : start + PIECE_BYTES] for start in range(0, len(payload) + 1, PIECE_BYTES))
+        await self.run(_STORE, key, summary, first)
+        for number, piece in enumerate(rest, start=1):
+            await self.run(_STORE, f"{key}#{number}", "{}", piece)
+
+    async def payloads(self, condition: str, *parameters: object) -> list[bytes]:
+        rows = await self.run(
+            f"SELECT `key`, payload FROM MARKER WHERE payload IS NOT NULL AND {condition}", *parameters
+        )
+        joined = [await self._joined(key, first) for key, first in rows]
+        return [payload for payload in joined if payload is not None]
+
+    async def _joined(self, key: str, first: bytes) -> bytes | None:
+        """Return a whole payload, or None if one of its pieces has expired."""
+        pieces = [first]
+        while len(pieces[-1]) == PIECE_BYTES:
+            rows = await self.run("SELECT payload FROM MARKER WHERE `key` = $1", f"{key}#{len(pieces)}")
+            if not rows or rows[0][0] is None:
+                return None
+            pieces.append(rows[0][0])
+        return b"".join(pieces)
+
+    async def clear_expired(self) -> None:
+        oldest = await self.run(
+            "SELECT `key` FROM MARKER WHERE expires_at < UTC_TIMESTAMP() "
+            f"ORDER BY expires_at LIMIT {CLEARED_PER_WRITE} FOR UPDATE SKIP LOCKED"
+        )
+        for (key,) in oldest:
+            await self.run("UPDATE MARKER SET payload = NULL, expires_at = NULL WHERE `key` = $1", key)
