@@ -31,7 +31,7 @@ def change(
     Agents that have more access than the person now has are signed out at once. No restart is needed.
     """
     from server.admin._role_changes import change_access, sign_out_excess_agents
-    from server.admin._system_limits import limits_for
+    from server.configuration._system_limits import limits_for
     from server.operators import named_operator
 
     chosen = {OperatorRole.USE: use, OperatorRole.APPROVE: approve}

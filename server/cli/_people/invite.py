@@ -36,8 +36,8 @@ def invite(
     Without --use or --approve, they may do both. An invitation grants nothing until `remit people confirm`.
     """
     from server.admin import _invitations
-    from server.admin._system_limits import limits_for
     from server.agent_api.results import format_time
+    from server.configuration._system_limits import limits_for
 
     valid_s, people = parse_duration_s(ttl), distinct_values(names)
     if not 0 < valid_s <= INVITATION_S_MAX:
