@@ -151,6 +151,7 @@ async def run_issuer(config: Config, listener: socket.socket) -> None:
 
 async def run_console(config: Config, listener: socket.socket) -> None:
     """Serve the operator console until a signal."""
+    from server._sso.watch import watch_accounts
     from server.console.app import console_app
     from server.transport.http_server import serve
 
@@ -158,7 +159,9 @@ async def run_console(config: Config, listener: socket.socket) -> None:
     wait = JournalWait(config=config, stop=stop, listener=listener)
     with suppress(StartAbandoned):
         async with _start_process(wait) as at:
-            await serve(console_app(at), listener, stop)
+            pages = asyncio.create_task(serve(console_app(at), listener, stop), name="console")
+            accounts = asyncio.create_task(watch_accounts(config.home, stop), name="single sign-on")
+            await _until_one_ends([pages, accounts], stop)
 
 
 async def run_worker(config: Config, formatter: JsonFormatter, *, health_listener: socket.socket | None = None) -> None:

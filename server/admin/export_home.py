@@ -61,6 +61,8 @@ def export_home(config: Config, role: str, target: Path) -> ExportedHome:
     for name in sorted(contents, key=lambda name: name == CONFIG_NAME):  # last, because running processes reload it
         _write_exported_file(target, name, contents[name])
     warnings = list(_local_system_warnings(config)) if role == "worker" else []
+    if config.settings.sso is not None:
+        warnings.append("Single sign-on works within one home. People who use it have no access in this copy.")
     return ExportedHome(list(contents), removed, [name for name in needed if name not in contents], warnings)
 
 
@@ -81,7 +83,7 @@ def _previous_export(target: Path, owner: Mapping[str, str]) -> list[str]:
 def _files_needed_by_role(config: Config, role: str) -> Iterator[str]:
     settings = config.settings
     yield from (CONFIG_NAME, settings.gateway.jwks)
-    for name, section in settings.model_dump(exclude={"gateway"}).items():
+    for name, section in settings.model_dump(exclude={"gateway", "sso"}).items():
         if name in COMMON_SECTIONS or role == ("issuer" if name in ISSUER_SECTIONS else "worker"):
             yield from _file_settings(section)
     found = list(config.home.glob(f"{HISTORY_FOLDER}/*/*.toml"))

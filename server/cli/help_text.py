@@ -124,6 +124,12 @@ people invite carla --approve
 people confirm ann CODE ben CODE
 people set ann --no-approve --system shop
 people rules all
+sso setup https://id.example.org --client-id remit --use staff=shop
+sso setup --approve dba=shop --lapse-after 4h
+sso status
+sso confirm ann CODE
+sso unlink ann
+sso off
 operator invite ben
 operator invite carla --intent publish --site blog
 operator confirm ben CODE

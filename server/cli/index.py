@@ -57,6 +57,7 @@ SECTIONS: Final = {
     },
     "Manage access": {
         "people": CommandIndexEntry("_people", "Invite and manage the people on a shared server."),
+        "sso": CommandIndexEntry("_sso", "Let people sign in through an OpenID Connect provider."),
         "operator": CommandIndexEntry("_operator", "Invite, list and remove the people who approve."),
         "decision": CommandIndexEntry("decisions", "Manage what agents may propose (also `remit access`)."),
         "rule": CommandIndexEntry("rule", "Manage rules that approve within limits."),

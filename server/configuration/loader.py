@@ -230,6 +230,8 @@ class Config:
             yield from (partial(self.webhook_secret, name), partial(self.webhook_url, name))
         yield from (partial(self.service_url, name) for name, found in settings.service.items() if found.url is None)
         yield from (self.journal_url, self.bus_url, self.proxy_password, self.mail_password, self.monitoring_key)
+        if settings.sso is not None:
+            yield partial(self.secret, "sso", "client_secret", settings.sso.client_secret_file, None)
         if settings.github is not None:
             yield self.github_token
         if settings.publications is not None and settings.publications.url is None:
@@ -249,6 +251,7 @@ class Config:
         named += [file for found in settings.notify.values() for file in (found.secret_file, found.url_file)]
         named += [found.url_file for found in settings.service.values()]
         named += [settings.network.proxy_password_file]
+        named += [settings.sso.client_secret_file] if settings.sso else []
         named += [settings.issuer.key_file] if settings.issuer else []
         keys = sorted((self.home / "operators").glob("*.pem")) if (self.home / "operators").is_dir() else []
         return (*(self.path(name) for name in named if name is not None), *keys)
@@ -322,6 +325,10 @@ def load_config(
         fix = f"Use its console, or put `sudo {moved.admin}` in place of `remit` and leave out --home."
         raise ConfigError(str(home), f"this home was moved to the account {moved.account}", fix)
     settings, ignored_timings = _load_settings(home / CONFIG_NAME)
+    if any(person.sso for person in settings.operator.values()):
+        from server.configuration._sso.access import with_current_access
+
+        settings = with_current_access(settings, home)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
     if instead:
         settings = settings.model_copy(update={"http": settings.http.model_copy(update=instead)})

@@ -16,6 +16,7 @@ from adapters.transport.network import LOOPBACK, Proxy
 from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
+from server.configuration._sso.sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
 from server.configuration.listeners import (
     ConfigSection,
@@ -193,6 +194,13 @@ class OperatorSection(ConfigSection):
     """Limit the `approve` and `use` roles to these sites, services or places."""
     use_systems: tuple[str, ...] | None = None
     """Give the `use` role these systems (`*` for all) instead of those in `intents` and `sites`."""
+    sso: LinkSection | None = None
+    """The person's account at the single sign-on provider."""
+
+    @property
+    def is_locked_out(self) -> bool:
+        """Whether single sign-on has left the person without a role, so that they cannot even log in."""
+        return self.use_systems == () and not self.roles
 
 
 class RequirementsSection(ConfigSection):
@@ -744,6 +752,8 @@ class Settings(ConfigSection):
     """Local fake servers."""
     team: TeamSection = TeamSection()
     """A server that several people share."""
+    sso: SsoSection | None = None
+    """Single sign-on."""
     http: HttpSection = HttpSection()
     """The MCP endpoint."""
     token_endpoint: TokenEndpointSection = TokenEndpointSection()

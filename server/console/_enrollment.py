@@ -92,7 +92,8 @@ def _may_enroll(visit: OperatorRequest) -> bool:
 
 
 def _may_retire_key(visit: OperatorRequest) -> bool:
-    return visit.session.passkey is not None and _key_approves(visit) and can_enroll(visit.at.config, visit.operator)
+    used_passkey = visit.session.passkey is not None and visit.session.account_id is None
+    return used_passkey and _key_approves(visit) and can_enroll(visit.at.config, visit.operator)
 
 
 def _key_approves(visit: OperatorRequest) -> bool:

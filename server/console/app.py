@@ -10,7 +10,8 @@ import hmac
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlsplit
 
 from starlette.datastructures import MutableHeaders
@@ -24,6 +25,7 @@ from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
+from server.configuration.settings import OperatorSection
 from server.console import _enrollment, _export, _pictures, _queue, _rejections, pages, signing
 from server.console._access import AccessPages
 from server.console._all_changes import all_changes_csv, all_changes_page
@@ -56,6 +58,9 @@ from server.transport.http_guard import (
     handle_with_timeout,
     json_response,
 )
+
+if TYPE_CHECKING:
+    from server.console._sso.pages import SsoPages
 
 COOKIE: Final = "__Host-remit"
 LOCAL_COOKIE: Final = "remit-local"
@@ -100,6 +105,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/login/links", door.add_link, methods=["POST"]),
         Route("/login/pad", door.use_link, methods=["POST"]),
         Route("/join", door.join, methods=["GET", "POST"]),
+        *_sso_routes(door),
         Route("/passkeys", door.guard_page(_enrollment.passkeys_page), methods=["GET"]),
         Route("/passkeys", door.guard_form(_enrollment.enroll), methods=["POST"]),
         Route("/passkeys/only", door.guard_form(_enrollment.retire_key), methods=["POST"]),
@@ -159,6 +165,17 @@ def console_app(at: Installation) -> ASGIApp:
         await handle_with_timeout(handle_request(), scope, receive, _with_security_headers(send), _refusal_json)
 
     return asgi_app
+
+
+def _sso_routes(door: SessionGuard) -> list[Route]:
+    """Return the routes of single sign-on, which can be set up while the console runs."""
+    return [
+        Route("/sso/start", door.sign_on, methods=["GET"]),
+        Route("/sso/callback", door.sign_on, methods=["GET"]),
+        Route("/sso/passkey", door.sign_on, methods=["GET", "POST"]),
+        Route("/passkeys/link", door.guard_page(lambda visit: door.sso.continue_link(visit)), methods=["GET"]),
+        Route("/passkeys/link", door.guard_form(lambda *sent: door.sso.begin_link(*sent)), methods=["POST"]),
+    ]
 
 
 class SessionGuard:
@@ -241,6 +258,7 @@ class SessionGuard:
                 challenge=challenge,
                 message=login_message(challenge),
                 to=to,
+                sso=settings.sso is not None,
                 passkeys=any(section.passkeys for section in settings.operator.values()),
             )
         _require_same_origin(self._at, request)
@@ -258,6 +276,8 @@ class SessionGuard:
             said = _NOT_VERIFIED if fresh and lacks_user_verification(signature) else said
             anew = self._challenges.new()
             return json_response(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
+        if settings.operator[operator].is_locked_out:
+            return _error_response(403, *_LOCKED_OUT)
         self._sessions.end(request.cookies.get(_cookie_name(request), ""))
         section, go = settings.operator[operator], _safe_local_path(form.get("to", "/"))
         has_passkey = any(each.origin == origin for each in section.passkeys)
@@ -280,6 +300,32 @@ class SessionGuard:
             )
         except CommandFailed as error:
             return _error_response(403, error.code, error.message)
+
+    @cached_property
+    def sso(self) -> SsoPages:
+        """The pages of single sign-on, which load its library."""
+        from server.console._sso.pages import SsoPages
+
+        return SsoPages(self._reloaded_installation, self._begin_sso_session)
+
+    async def sign_on(self, request: Request) -> Response:
+        """Handle a step of single sign-on. None needs a session."""
+        if self._reloaded_installation().config.settings.sso is None:
+            return RedirectResponse("/login", 303)
+        if request.method != "POST":
+            return await self.sso.show(request, _safe_local_path(request.query_params.get("to", "/")))
+        _require_same_origin(self._at, request)
+        try:
+            return await self.sso.add_passkey(request, await _read_form(request))
+        except CommandFailed as error:
+            return _error_response(403, error.code, f"{error.message} {error.fix}".strip())
+
+    def _begin_sso_session(self, request: Request, response: Response, name: str, person: OperatorSection) -> None:
+        assert person.sso is not None
+        self._sessions.end(request.cookies.get(_cookie_name(request), ""))
+        session = self._sessions.begin(name, "", person.passkeys[-1].passkey(), account_id=person.sso.account_id)
+        _set_session_cookie(request, response, session)
+        log.info("%s logged in with single sign-on", name)
 
     async def add_link(self, request: Request) -> Response:
         """Keep the pad of a login link that an operator has signed."""
@@ -401,6 +447,10 @@ _NO_PASSKEY: Final = (
 )
 _NOT_VERIFIED: Final = (
     "Your device did not verify you. A passkey needs a PIN, fingerprint or face recognition: set one up and try again."
+)
+_LOCKED_OUT: Final = (
+    "sso_required",
+    "Your access has lapsed or awaits confirmation. Log in with single sign-on, or ask an administrator.",
 )
 _OVER: Final = "challenge_over", "The login form expired. Try again."
 

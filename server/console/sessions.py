@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from capabilities import base64url
 from capabilities._passkeys import Passkey
 from execution.ports import Clock
 from execution.store.acts import OperatorAct
@@ -21,6 +22,7 @@ WHOLE_S: Final = 8 * 3_600.0
 SESSIONS_MAX: Final = 200
 ASKED_MAX: Final = 20
 _DECIDED_KEPT: Final = 10
+_LINK_DOMAIN: Final = b"remit-link-account-v1\x00"
 
 
 @dataclass(slots=True, kw_only=True)
@@ -30,6 +32,9 @@ class ConsoleSession:
     The operator logged in with `passkey`, or else with `key`. `asked` holds actions awaiting a signature, and `told`
     is the message to show on the next page. `upload` is the action that awaits its file, and `rejections` a
     selection that awaits its signature. `decided` lists the commands whose results the inbox shows.
+
+    After single sign-on, `account_id` names the account, and any of the operator's passkeys can sign. `may_link` is
+    set once the operator has signed `link_statement`.
     """
 
     operator: str
@@ -43,6 +48,18 @@ class ConsoleSession:
     passkey: Passkey | None = None
     rejections: list[OperatorAct] = field(default_factory=list)
     decided: list[str] = field(default_factory=list)
+    account_id: str | None = None
+    may_link: bool = False
+
+    @property
+    def link_statement(self) -> bytes:
+        """What the operator signs to link a single sign-on account."""
+        return _LINK_DOMAIN + self.csrf.encode()
+
+    @property
+    def link_message(self) -> str:
+        """`link_statement`, encoded for the page."""
+        return base64url.encode(self.link_statement)
 
     def remember_decision(self, command_ids: Sequence[str]) -> None:
         """Keep the commands of this decision, followed by a few earlier ones."""
@@ -68,11 +85,17 @@ class SessionStore:
         self._secret = secret
         self._known: OrderedDict[str, ConsoleSession] = OrderedDict()
 
-    def begin(self, operator: str, key: str, passkey: Passkey | None = None) -> str:
+    def begin(self, operator: str, key: str, passkey: Passkey | None = None, *, account_id: str | None = None) -> str:
         """Start a session and return its ID."""
         now_s = self._clock.boot_s()
         session = ConsoleSession(
-            operator=operator, key=key, csrf=self._secret(), begun_s=now_s, seen_s=now_s, passkey=passkey
+            operator=operator,
+            key=key,
+            csrf=self._secret(),
+            begun_s=now_s,
+            seen_s=now_s,
+            passkey=passkey,
+            account_id=account_id,
         )
         return self._store_under_new_id(session)
 
@@ -112,7 +135,9 @@ class SessionStore:
 
 def _is_session_credential_configured(session: ConsoleSession, settings: Settings) -> bool:
     section = settings.operator.get(session.operator)
-    if section is None:
+    if section is None or section.is_locked_out:
+        return False
+    if session.account_id is not None and (section.sso is None or section.sso.account_id != session.account_id):
         return False
     if session.passkey is None:
         return section.key == session.key

@@ -71,6 +71,10 @@ async def run_checks(home: Path, *, offline: bool) -> DoctorReport:
             content += label_symptoms("keys", await key_sets.check_key_set_changes(at))
             content += label_symptoms("systems", await outages.check_outages(at))
             content += label_symptoms("workers", await fleet.check_workers(at, offline=offline))
+            if config.settings.sso is not None:
+                from server.doctor._sso import check_sso
+
+                content += label_symptoms("sso", await check_sso(config, offline=offline))
             asked, lookups, bounds = await _check_systems(at, offline=offline)
             return DoctorReport(checked=(*checked, *content, *asked), lookups=lookups, bounds=bounds)
     except StoreError as error:

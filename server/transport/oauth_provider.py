@@ -47,6 +47,7 @@ from server.agent_api.records import token_refusal
 from server.configuration.loader import ConfigError
 from server.installation import Installation
 from server.machine import new_secret
+from server.transport._overdue_sign_on import check_not_overdue
 
 SECRET_CHARS_MIN: Final = 32
 
@@ -233,6 +234,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
             await self._end_after_reuse(grant.subject or "")
             raise TokenError("invalid_grant", "already_used") from None
         except IssueError as error:
+            await check_not_overdue(self._at, grant.subject or "")
             raise TokenError("invalid_grant", error.code) from None
 
     async def _rotate_tokens(

@@ -25,6 +25,7 @@ from starlette.types import Message
 from server.admin import tokens
 from server.configuration.loader import load_config
 from server.installation import Installation
+from server.transport._overdue_sign_on import SignOnOverdue
 from server.transport.forms import BadForm, read_body
 from server.transport.http_guard import json_response
 from server.transport.oauth_provider import ConnectorOAuthProvider, load_secret
@@ -76,7 +77,10 @@ class ConnectorRoutes:
         tokens.issuer_of(self._at)
         provider, request = self._add_fields_required_by_sdk(request, form)
         if provider.is_own_resource(form.get("resource")):
-            response: Response = await TokenHandler(provider, ClientAuthenticator(provider)).handle(request)
+            try:
+                response: Response = await TokenHandler(provider, ClientAuthenticator(provider)).handle(request)
+            except SignOnOverdue:
+                response = json_response(503, {"error": "temporarily_unavailable", "error_description": "sso_overdue"})
         else:
             response = json_response(400, {"error": "invalid_target", "error_description": "wrong_audience"})
         if response.status_code != 200:

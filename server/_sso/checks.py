@@ -1,0 +1,96 @@
+"""Asks the provider again about each linked person, with their refresh token."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+
+from adapters._openid import WITHDRAWN, OpenIdProvider, ProviderError
+from server._sso.accounts import linked_people
+from server._sso.provider import connect, delete_refresh_token, load_refresh_token, save_refresh_token, sso_of
+from server.configuration._sso.memberships import changing_memberships, read_memberships
+from server.configuration._sso.sections import LinkSection
+from server.configuration.loader import Config
+from server.machine import SystemClock
+
+log = logging.getLogger("remit.sso")
+
+
+async def check_due_accounts(config: Config, stop: asyncio.Event) -> bool:
+    """Check the accounts that are due. Return whether the provider gave a result for each."""
+    links = _due_links(config)
+    if not links:
+        return True
+    try:
+        provider = await connect(config)
+    except ProviderError as error:
+        log.warning("cannot check accounts with the single sign-on provider: %s", error)
+        return False
+    is_complete = True
+    for name, link in links.items():
+        if stop.is_set():
+            break
+        try:
+            await _check_account(config, provider, name, link)
+        except ProviderError as error:
+            log.warning("cannot check %s with the single sign-on provider: %s", name, error)
+            is_complete = False
+    return is_complete
+
+
+def _due_links(config: Config) -> dict[str, LinkSection]:
+    """Return the links to check, and delete the refresh tokens of people who were removed."""
+    sso, people, due = sso_of(config.settings), linked_people(config.settings), {}
+    for account_id, membership in read_memberships(config.home).items():
+        if not membership.is_renewable:
+            continue
+        if account_id not in people:
+            _stop_checking(config.home, account_id)
+            continue
+        link = config.settings.operator[people[account_id]].sso
+        age_ms = SystemClock().now_ms() - membership.checked_at_ms
+        if link and link.issuer == sso.issuer and abs(age_ms) >= sso.check_every_s * 1000:
+            due[people[account_id]] = link
+    return due
+
+
+async def _check_account(config: Config, provider: OpenIdProvider, name: str, link: LinkSection) -> None:
+    """Refresh one account. If the person signs in meanwhile, that newer result is kept."""
+    home, account_id, asked_at_ms = config.home, link.account_id, SystemClock().now_ms()
+    token = load_refresh_token(home, account_id)
+    if token is None:
+        _stop_checking(home, account_id)
+        return
+    try:
+        tokens = await provider.refresh(token)
+        if load_refresh_token(home, account_id) != token:
+            return
+        token = str(tokens.get("refresh_token") or token)
+        save_refresh_token(home, account_id, token)  # now, because the next request may fail
+        account = await provider.account(tokens, sso_of(config.settings).groups_claim, nonce=None)
+    except ProviderError as error:
+        if error.code not in WITHDRAWN:
+            raise
+        if load_refresh_token(home, account_id) == token:
+            log.warning("the single sign-on provider no longer confirms %s: %s", name, error)
+            _update(home, account_id, is_withdrawn=True)
+            _stop_checking(home, account_id)
+        return
+    if account.subject != link.subject:
+        raise ProviderError("invalid_response", "it described another account")
+    if load_refresh_token(home, account_id) == token:
+        groups = account.groups or ()
+        if set(groups) != set(read_memberships(home)[account_id].groups):
+            log.info("the groups of %s have changed", name)
+        _update(home, account_id, groups=groups, email=account.email, checked_at_ms=asked_at_ms)
+
+
+def _stop_checking(home: Path, account_id: str) -> None:
+    delete_refresh_token(home, account_id)
+    _update(home, account_id, is_renewable=False)
+
+
+def _update(home: Path, account_id: str, **fields: object) -> None:
+    with changing_memberships(home) as memberships:
+        memberships[account_id] = memberships[account_id].model_copy(update=fields)

@@ -1,0 +1,138 @@
+"""Configures the provider, and takes people or the whole home off it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from pydantic import ValidationError
+
+from adapters._openid import DISCOVERY_PATH, GOOGLE, ProviderError
+from server._sso.accounts import linked_people
+from server._sso.approvers import link_of
+from server._sso.provider import connect, delete_refresh_token, sso_of
+from server.admin._operator_config import edit_config
+from server.configuration._sso.memberships import read_memberships, write_private_file
+from server.configuration._sso.sections import ALL_SYSTEMS, GroupSection, SsoSection
+from server.configuration._system_limits import limits_for
+from server.configuration.loader import Config
+from server.configuration.settings import Settings
+from server.exits import CommandFailed, ExitCode
+
+SECRET_FILE: Final[str] = SsoSection.model_fields["client_secret_file"].default
+_OPTIONS: Final = {"check_every_s": "--check-every (in seconds)", "lapse_after_s": "--lapse-after (in seconds)"}
+
+
+def mapped_groups(
+    settings: Settings, use: Collection[str], approve: Collection[str], dropped: Collection[str]
+) -> dict[str, GroupSection]:
+    """Apply options of the form GROUP[=SYSTEM,...] to the configured groups. Raises CommandFailed."""
+    groups = dict(settings.sso.group) if settings.sso else {}
+    for name in dropped:
+        if groups.pop(name, None) is None:
+            raise _usage_error(f'The group "{name}" is not mapped.', "Run `remit sso status`.")
+    for role, options in (("use", use), ("approve", approve)):
+        named: dict[str, set[str]] = {}
+        for option in options:
+            name, systems = _parse_mapping(settings, option)
+            named.setdefault(name, set()).update(systems)
+        for name, systems in named.items():
+            groups[name] = groups.get(name, GroupSection()).model_copy(update={role: tuple(sorted(systems))})
+    if not groups:
+        raise _usage_error("No group would have access.", "Add --use GROUP or --approve GROUP.")
+    return groups
+
+
+def changed_section(settings: Settings, changes: Mapping[str, Any]) -> SsoSection:
+    """Return `[sso]` with the changes that are not None. Raises CommandFailed."""
+    keys = dict(settings.sso or {}) | {key: value for key, value in changes.items() if value is not None}
+    if "issuer" not in keys or "client_id" not in keys:
+        raise _usage_error("The provider is not set up yet.", "Give its issuer URL and --client-id.")
+    keys["issuer"] = keys["issuer"].removesuffix(DISCOVERY_PATH)
+    if settings.sso and settings.sso.issuer != keys["issuer"]:
+        raise _usage_error(f"This home already uses {settings.sso.issuer}.", "Run `remit sso off` first.")
+    if keys["issuer"] == GOOGLE:  # it sends no groups, but the account's Workspace domain
+        keys.setdefault("groups_claim", "hd")
+    try:
+        return SsoSection(**keys)
+    except ValidationError as error:
+        first = error.errors()[0]
+        key = str(first["loc"][0]) if first["loc"] else "lapse_after_s"
+        if key == "issuer":
+            raise _usage_error("The issuer must be an https:// URL without a login or a query.") from None
+        option = _OPTIONS.get(key, f"--{key.replace('_', '-')}")
+        raise _usage_error(f"Invalid {option}: {first['msg'].removeprefix('Value error, ')}.") from None
+
+
+async def checked_with_provider(config: Config, section: SsoSection, secret: str) -> SsoSection:
+    """Try the issuer and the client's credentials, and fill in the scopes. Raises CommandFailed."""
+    trial = replace(config, settings=config.settings.model_copy(update={"sso": section}))
+    try:
+        provider = await connect(trial, secret)
+        await provider.check_client()
+    except ProviderError as error:
+        fix = "Nothing was changed. Check the issuer URL, the client ID and the secret."
+        raise CommandFailed("sso_provider_failed", f"Cannot use {section.issuer}: {error}.", fix) from None
+    if "scopes" in section.model_fields_set:
+        return section
+    return section.model_copy(update={"scopes": tuple(provider.usual_scopes())})
+
+
+def save_section(config: Config, section: SsoSection, secret: str | None) -> None:
+    """Write `[sso]`, and the client secret if there is a new one. Raises CommandFailed."""
+    keys = section.model_dump(mode="json")
+    if secret is not None:
+        write_private_file(config.home, SECRET_FILE, secret.encode())
+        keys["client_secret_file"] = SECRET_FILE
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document["sso"] = keys
+
+    edit_config(config.home, edit_document)
+
+
+def unlink_person(config: Config, name: str) -> None:
+    """Remove a person's link. They keep their passkeys and the access that they have now. Raises CommandFailed."""
+    link = link_of(config.settings, name)
+    edit_config(config.home, lambda document, _: _unlink(document, config.settings, name))
+    delete_refresh_token(config.home, link.account_id)
+
+
+def turn_off(config: Config) -> None:
+    """Unlink everyone, and delete `[sso]` and its secrets. Raises CommandFailed."""
+    sso_of(config.settings)
+    accounts = read_memberships(config.home)
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        for name in linked_people(config.settings).values():
+            _unlink(document, config.settings, name)
+        del document["sso"]
+
+    edit_config(config.home, edit_document)
+    (config.home / SECRET_FILE).unlink(missing_ok=True)
+    for account_id in accounts:
+        delete_refresh_token(config.home, account_id)
+
+
+def _unlink(document: Any, current: Settings, name: str) -> None:
+    section = document["operator"][name]
+    del section["sso"]
+    access = current.operator[name].model_dump(mode="json", include={"roles", "intents", "sites", "use_systems"})
+    for key, value in access.items():
+        section.pop(key, None)
+        if value is not None:
+            section[key] = value
+
+
+def _parse_mapping(settings: Settings, option: str) -> tuple[str, set[str]]:
+    name, _, listed = option.rpartition("=") if "=" in option else (option, "", ALL_SYSTEMS)
+    systems = {each.strip() for each in listed.split(",")}
+    if not name or not name.isprintable():
+        raise _usage_error("A group's name is empty or invalid.", "Write GROUP or GROUP=SYSTEM,SYSTEM.")
+    limits_for(settings, systems - {ALL_SYSTEMS})
+    return name, systems
+
+
+def _usage_error(message: str, fix: str = "") -> CommandFailed:
+    return CommandFailed("usage", message, fix, ExitCode.USAGE)

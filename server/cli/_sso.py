@@ -1,0 +1,213 @@
+"""`remit sso`: configures single sign-on and confirms approvers."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from _remit import _files
+from server.cli._people.wording import describe_access
+from server.cli.help_text import new_command_group
+from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home
+from server.cli.output import Output, render_table, text_line
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server._sso.report import LinkedPerson
+    from server.configuration.settings import Settings
+
+sso = new_command_group("Let people sign in through an OpenID Connect provider.")
+Name = Annotated[str, typer.Argument(help="Name of the person.")]
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(sso, name="sso")
+
+
+@sso.command("setup")
+def setup(
+    issuer: Annotated[str | None, typer.Argument(help="The provider's issuer URL.")] = None,
+    client_id: Annotated[str | None, typer.Option(help="Remit's client ID at the provider.")] = None,
+    secret_file: Annotated[
+        Path | None, typer.Option(help="File with the client secret, or - for stdin (default: ask).")
+    ] = None,
+    use: Annotated[list[str] | None, typer.Option(help="GROUP or GROUP=SYSTEM,... that may use agents.")] = None,
+    approve: Annotated[list[str] | None, typer.Option(help="GROUP or GROUP=SYSTEM,... that may approve.")] = None,
+    drop_group: Annotated[list[str] | None, typer.Option(help="Group that no longer has access.")] = None,
+    groups_claim: Annotated[str | None, typer.Option(help="Claim that lists the groups (default: groups).")] = None,
+    scopes: Annotated[str | None, typer.Option(help="Scopes to request, separated by spaces.")] = None,
+    check_every: Annotated[str | None, typer.Option(help="Time between checks of a person (default: 5m).")] = None,
+    lapse_after: Annotated[str | None, typer.Option(help="How long access outlasts a check (default: 12h).")] = None,
+    trust_approvers: Annotated[
+        bool | None,
+        typer.Option("--trust-approvers/--confirm-approvers", help="Let the provider alone create approvers."),
+    ] = None,
+    invited_only: Annotated[
+        bool | None, typer.Option("--invited-only/--any-member", help="Accept only invited people's accounts.")
+    ] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Set up the provider, and map its groups to roles and systems.
+
+    First register a web application at the provider, with the redirect URI https://YOUR-SERVER/sso/callback. The
+    options for groups are repeatable. Run this again to change only what you name. No restart is needed.
+    """
+    import asyncio
+
+    from server._sso.provider import redirect_uri
+    from server._sso.setup import changed_section, checked_with_provider, mapped_groups, save_section
+    from server.configuration.loader import load_config
+
+    config = load_config(home)
+    redirect_uri(config.settings)
+    changes: dict[str, Any] = {
+        "issuer": issuer,
+        "client_id": client_id,
+        "groups_claim": groups_claim,
+        "trust_approvers": trust_approvers,
+        "invited_only": invited_only,
+        "group": mapped_groups(config.settings, use or (), approve or (), distinct_values(drop_group)),
+    }
+    if scopes is not None:
+        changes["scopes"] = distinct_values(["openid", *scopes.split()])
+    if check_every is not None:
+        changes["check_every_s"] = parse_duration_s(check_every)
+    if lapse_after is not None:
+        changes["lapse_after_s"] = parse_duration_s(lapse_after)
+    before, section, secret = config.settings.sso, changed_section(config.settings, changes), None
+    if secret_file is not None or before is None or before.client_id != section.client_id:
+        secret = _read_secret(secret_file)
+        section = asyncio.run(checked_with_provider(config, section, secret))
+    save_section(config, section, secret)
+    status(home, as_json)
+
+
+@sso.command("status")
+def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Show the provider, the groups and the linked people."""
+    from server._sso.provider import redirect_uri, sso_of
+    from server._sso.report import describe_linked_people, unlinked_people
+    from server.configuration.loader import load_config
+
+    config, output = load_config(home), Output(as_json)
+    section, uri = sso_of(config.settings), redirect_uri(config.settings)
+    people, unlinked = describe_linked_people(config), unlinked_people(config)
+    approvers = "You confirm each approver with `remit sso confirm NAME CODE`."
+    if section.trust_approvers:
+        approvers = "The provider alone can create approvers and add their passkeys."
+    lines = (
+        f"Provider: {section.issuer}",
+        f"Redirect URI: {uri}",
+        f"Each person is checked every {_duration(section.check_every_s)}. "
+        f"Access lapses {_duration(section.lapse_after_s)} after the last successful check.",
+        with_home(approvers, home),
+        "",
+    )
+    groups = [(name, _systems(group.use), _systems(group.approve)) for name, group in section.group.items()]
+    shown = [*map(text_line, lines), render_table(("group", "uses agents on", "approves on"), groups)]
+    if people:
+        shown += [text_line(""), render_table(("person", "email", "checked", "state"), map(_person_row, people))]
+    document = {"redirect_uri": uri, "people": list(map(asdict, people)), "unlinked": unlinked}
+    output.show(section.model_dump(mode="json") | document, *shown)
+    if unlinked:
+        output.note(f"Ask these people to link their account on the console's Passkeys page: {', '.join(unlinked)}.")
+
+
+@sso.command("confirm")
+def confirm(
+    name: Name,
+    codes: Annotated[list[str], typer.Argument(help="The code of each passkey that they use.")],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Confirm an approver, or an approver's new passkey.
+
+    Make sure that the codes come from that person. Their other unconfirmed passkeys are removed.
+    """
+    from server._sso.approvers import confirm_person
+    from server.configuration.loader import load_config
+
+    before, output = load_config(home), Output(as_json)
+    confirm_person(before, name, codes)
+    after = load_config(home).settings
+    removed = [each for each in before.settings.operator[name].passkeys if each not in after.operator[name].passkeys]
+    output.show({"confirmed": name, "removed_passkeys": len(removed)}, text_line(_access_line(after, name)))
+    for passkey in removed:
+        output.note(f"Removed the unconfirmed passkey {passkey.passkey().code}. Its agents must sign in again.")
+
+
+@sso.command("unlink")
+def unlink(name: Name, home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Separate a person from their account at the provider.
+
+    They keep their passkeys and the access that they have now, and can link another account.
+    """
+    from server._sso.setup import unlink_person
+    from server.configuration.loader import load_config
+
+    config = load_config(home)
+    unlink_person(config, name)
+    lines = (f"The provider no longer decides the access of {name}.", _access_line(config.settings, name))
+    Output(as_json).show({"unlinked": [name]}, *map(text_line, lines))
+
+
+@sso.command("off")
+def off(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Stop using the provider, and delete its secrets.
+
+    People keep their passkeys and the access that they have now.
+    """
+    from server._sso.accounts import linked_people
+    from server._sso.setup import turn_off
+    from server.configuration.loader import load_config
+
+    config = load_config(home)
+    turn_off(config)
+    names = sorted(linked_people(config.settings).values())
+    lines = ["Single sign-on is off.", *(_access_line(config.settings, name) for name in names)]
+    Output(as_json).show({"unlinked": names}, *map(text_line, lines))
+
+
+def _read_secret(file: Path | None) -> str:
+    from server.configuration.loader import SECRET_BYTES_MAX
+
+    if file is None and sys.stdin.isatty():
+        text = str(typer.prompt("Client secret (hidden)", hide_input=True, err=True))
+    elif str(file) == "-":
+        text = _files.decode(_files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
+    elif file is not None and file.expanduser().exists():
+        text = _files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
+    else:  # the message omits the name, which may be the secret itself
+        fix = "Give --secret-file an existing file, or - to read stdin."
+        raise CommandFailed("usage", "The client secret is missing.", fix, ExitCode.USAGE)
+    return _files.single_value(text, "The client secret")
+
+
+def _access_line(settings: Settings, name: str) -> str:
+    person = settings.operator[name]
+    if not person.roles:
+        return f"{name} has no access."
+    return f"{name} can {describe_access(person.model_dump())}."
+
+
+def _person_row(person: LinkedPerson) -> tuple[str, ...]:
+    state = str(person.standing) if person.follows_groups else "login only"
+    if person.awaits_confirmation:
+        state += ", awaits confirmation"
+    return person.name, person.email, person.checked_at, state
+
+
+def _systems(names: tuple[str, ...]) -> str:
+    return "all systems" if "*" in names else ", ".join(names)
+
+
+def _duration(seconds: int) -> str:
+    for unit, size in (("d", 86_400), ("h", 3_600), ("m", 60)):
+        if seconds % size == 0:
+            return f"{seconds // size}{unit}"
+    return f"{seconds}s"

@@ -1,0 +1,71 @@
+"""The `[sso]` section, and the link between a person and their account."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Final, Self
+
+from pydantic import Field, model_validator
+
+from server.configuration.listeners import ConfigSection
+
+ALL_SYSTEMS: Final = "*"
+ISSUER_PATTERN: Final = r"^(https://[A-Za-z0-9.-]+|http://(127\.0\.0\.1|localhost))(:[0-9]{1,5})?(/[^\s?#]*)?$"
+
+
+class GroupSection(ConfigSection):
+    """What the members of one of the provider's groups may do."""
+
+    use: tuple[str, ...] = ()
+    """Systems on which members may use agents. `*` means all."""
+    approve: tuple[str, ...] = ()
+    """Systems on which members may approve. `*` means all."""
+
+
+class SsoSection(ConfigSection):
+    """Single sign-on with an OpenID Connect provider. `remit sso setup` writes this section."""
+
+    issuer: str = Field(pattern=ISSUER_PATTERN)
+    """The provider's issuer URL. It must use HTTPS unless it is on this machine."""
+    client_id: str = Field(min_length=1)
+    """Remit's client ID at the provider."""
+    client_secret_file: str = "secrets/sso-client.secret"  # noqa: S105 (a path)
+    """File that contains the client secret."""
+    scopes: tuple[str, ...] = ("openid", "email", "profile")
+    """Scopes to request."""
+    groups_claim: str = Field(default="groups", min_length=1)
+    """Claim that lists a person's groups."""
+    check_every_s: int = Field(default=300, ge=1, le=86_400)
+    """Interval at which the console asks the provider about each person."""
+    lapse_after_s: int = Field(default=12 * 3_600, ge=2, le=30 * 86_400)
+    """Time after the provider's last confirmation at which a person's access lapses."""
+    trust_approvers: bool = False
+    """Let the provider create approvers and add their passkeys, without `remit sso confirm`."""
+    invited_only: bool = False
+    """Accept only accounts that an invited person has linked."""
+    group: dict[str, GroupSection] = Field(default_factory=dict)
+    """Groups, by the name or ID that the provider sends."""
+
+    @model_validator(mode="after")
+    def _check_intervals(self) -> Self:
+        if self.lapse_after_s < 2 * self.check_every_s:
+            raise ValueError("the time until access lapses must be at least twice the interval between checks")
+        return self
+
+
+class LinkSection(ConfigSection):
+    """A person's account at the single sign-on provider. The console writes this section."""
+
+    issuer: str
+    """The provider's issuer URL."""
+    subject: str
+    """The provider's identifier of the account."""
+    follows_groups: bool = True
+    """Whether the provider's groups decide this person's access. False for those whose key file is in the home."""
+    unconfirmed_passkeys: tuple[str, ...] = ()
+    """IDs of the passkeys that were added after single sign-on alone."""
+
+    @property
+    def account_id(self) -> str:
+        """A name for the issuer and subject that is safe as a file name."""
+        return hashlib.sha256(f"{self.issuer} {self.subject}".encode()).hexdigest()

@@ -1,0 +1,1 @@
+"""The console's pages under `/sso/`. They are imported on first use."""
