@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from server.cli._new_home import home_for_wrap
 from server.cli._sign_in import (
     ClientIdOption,
     ClientSecretOption,
@@ -223,6 +224,7 @@ def wrap(
     --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
     entries. Tools that the client denies stay off, and those for which it prompts need approval.
     """
+    home = home_for_wrap(home, Output(as_json))
     given = SimpleNamespace(**locals())
     if database is not None or (not kubernetes and _saved_connector(given) == "database"):
         _wrap_database(given)

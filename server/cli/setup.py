@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from server.cli._new_home import warn_if_in_checkout
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_fields, render_table, text_line
 from server.cli.version import installed_version
@@ -94,6 +95,7 @@ def init(
             sandbox=intent is None,
         )
     _remember_home(folder)
+    warn_if_in_checkout(folder)
     if section:
         with (folder / "remit.toml").open("a", encoding="utf-8") as config:
             config.write(f"\n{section}")
@@ -111,6 +113,7 @@ def create_bare_home(folder: Path) -> None:
             folder, clock=SystemClock(), ids=UlidGenerator(), database=database_from_environment(), sandbox=False
         )
     _remember_home(folder)
+    warn_if_in_checkout(folder)
 
 
 def _intent_section(file: Path | None, settings: list[str]) -> str:
