@@ -71,7 +71,15 @@ def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
     kept = tuple(_without_values(each, secrets) for each in listed)
     summary = tuple(_shown(sentence, secrets) for sentence in changes.summary[:_NOTES_MAX])
     target = _shown(changes.target, secrets)
-    return ChangeList(kept, changes.is_complete, notes, target, summary, all_count=changes.all_count).to_json()
+    return ChangeList(
+        kept,
+        changes.is_complete,
+        notes,
+        target,
+        summary,
+        all_count=changes.all_count,
+        unlisted=_shown(changes.unlisted, secrets),
+    ).to_json()
 
 
 def _without_values(change: Change, secrets: Collection[str]) -> Change:

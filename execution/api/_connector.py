@@ -150,6 +150,8 @@ class Write(ConditionalWrite):
         similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits. All
             other facts may differ. Rules are never erased, so these facts must not hold personal data.
         facts: A pydantic model that describes the facts of its previews, so that mistakes in a rule are refused.
+        dry_run: Like `preview`, but its result goes to an agent that asks for a preview and may read the system. So it
+            must show only what the connector's reads would. It runs as a read, and its `Call` has no keys.
     """
 
     name: str
@@ -164,6 +166,7 @@ class Write(ConditionalWrite):
     similar: tuple[str, ...] = ()
     facts: type[BaseModel] | None = None
     still_shows: _Function | None = None
+    dry_run: _Function | None = None
 
 
 @dataclass(frozen=True)

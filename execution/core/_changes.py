@@ -61,9 +61,10 @@ class ChangeList:
         is_complete: False if the call may have effects that are neither listed nor counted.
         notes: Sentences for the approver, such as `Two triggers also run.`
         target: The system that holds the objects. Remit fills it in from a connector's `target`.
-        summary: Sentences that sum up all the changes, exceptions first. Only approvers see them.
+        summary: Sentences that sum up all the changes, exceptions first. A status never has them.
         all_changes: Every change, one by one, if `changes` only counts some. Approvers can search and download them.
         all_count: How many of those are stored. Remit fills it in.
+        unlisted: A short sentence on why the list is not complete. Agents are told it, so it must not contain content.
     """
 
     changes: tuple[Change, ...] = ()
@@ -73,6 +74,7 @@ class ChangeList:
     summary: tuple[str, ...] = ()
     all_changes: tuple[Change, ...] = ()
     all_count: int = 0
+    unlisted: str = ""
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -80,7 +82,12 @@ class ChangeList:
             {name: value for name, value in asdict(change).items() if _is_stored(name, value)}
             for change in self.changes
         ]
-        optional = {"target": self.target, "summary": list(self.summary), "all_count": self.all_count}
+        optional = {
+            "target": self.target,
+            "summary": list(self.summary),
+            "all_count": self.all_count,
+            "unlisted": self.unlisted,
+        }
         given = {name: value for name, value in optional.items() if value}
         return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes), **given})
 
@@ -96,6 +103,7 @@ class ChangeList:
             document.get("target", ""),
             summary=tuple(document.get("summary", ())),
             all_count=document.get("all_count", 0),
+            unlisted=document.get("unlisted", ""),
         )
 
 

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from execution.bus._signals import NEW_READ
 from execution.core.command import Command
-from execution.store import _reads
+from execution.store import _reads, workers
 from execution.store._rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
+from server.admin._approval_notes import approval_notes
+from server.admin._approval_request import CustomApprovalScreen, RequestScreen
 from server.installation import Installation
 
 REPEAT_MS: Final = 30_000
@@ -18,6 +21,10 @@ REPEAT_MS: Final = 30_000
 _CLAIM_WAIT_S: Final = 0.5
 _RESULT_WAIT_S: Final = 2.0
 _POLL_S: Final = 0.02
+_TERMINAL_WAIT_S: Final = 10.0
+_TERMINAL: Final = "terminal"
+"""Who asks, because showing a proposal needs no operator's key."""
+_NOT_COMPARED: Final = "Remit could not check just now whether these changes are still current. Is `remit up` running?"
 
 
 async def recheck_diff(installation: Installation, root: Command, operator: str, *, wait: bool) -> None:
@@ -39,3 +46,28 @@ async def recheck_diff(installation: Installation, root: Command, operator: str,
             last = await latest()
             if last is None or not last.is_open or (last.worker is None and poll * _POLL_S > _CLAIM_WAIT_S):
                 return
+
+
+async def with_current_notes(installation: Installation, shown: RequestScreen) -> RequestScreen:
+    """Compare a proposal for a terminal, which cannot update itself later and so must say if no answer came."""
+    if not isinstance(shown, CustomApprovalScreen) or not shown.can_be_outdated():
+        return shown
+    store, clock, root = installation.store, installation.clock, shown.saga.root
+    is_compared = False
+    if await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
+        await recheck_diff(installation, root, _TERMINAL, wait=True)
+        is_compared = await _gets_result(installation, root)
+    notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms()))
+    return replace(shown, notes=notes if is_compared else (*notes, _NOT_COMPARED))
+
+
+async def _gets_result(installation: Installation, root: Command) -> bool:
+    """Wait for the open request, and return whether a worker could make the comparison."""
+    for _ in range(int(_TERMINAL_WAIT_S / _POLL_S)):
+        last = await installation.store.read(
+            lambda conn: find_recheck(conn, root.command_id, installation.clock.now_ms())
+        )
+        if last is None or not last.is_open:
+            return last is not None and not last.error_code
+        await asyncio.sleep(_POLL_S)
+    return False

@@ -1,4 +1,4 @@
-"""The dry runs and stored plans behind `remit preview`. They need no token and write nothing."""
+"""The dry runs and stored plans behind `remit preview`. They need no token and propose nothing."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from execution.admission.repeat import build_repeat_proposal
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.text.timestamps import parse_instant
+from server.admin._dry_runs import checked_for_operator
 from server.admin.lookup import find_status, saga_of
 from server.admin.proposals import (
     explain_intake_refusals,
@@ -19,6 +20,7 @@ from server.admin.proposals import (
     publication_to_withdraw,
 )
 from server.agent_api import request
+from server.agent_api._dry_runs import dry_run_of
 from server.agent_api._requests import ProposalCall
 from server.agent_api._wrapped import wrapped_offers
 from server.agent_api.errors import GatewayRefused
@@ -51,7 +53,10 @@ async def preview_tool_call(at: Installation, grant: str, given: Mapping[str, An
         raise CommandFailed(found.code, said, found.fix, ExitCode.USAGE) from None
     proposal = request.with_payload(wanted, payload)
     publish_at = proposal.arguments.get("publish_at") if grant == GrantAction.PUBLISH else None
-    return await _dry_run(at, proposal, _assumed_proposer(at, operator, publish_at), content_bytes=payload.size)
+    preview = await _dry_run(at, proposal, _assumed_proposer(at, operator, publish_at), content_bytes=payload.size)
+    if run := dry_run_of(at.catalog, proposal, preview):
+        return await checked_for_operator(at, operator, run, preview)
+    return preview
 
 
 def _find_tool(at: Installation, name: str) -> ProposeTool:

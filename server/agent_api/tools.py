@@ -27,6 +27,7 @@ from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._same_object import warnings_for_agent
 from server.agent_api._brief_tools import brief_texts
+from server.agent_api._dry_runs import checked_for_agent, dry_run_of
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
 from server.agent_api._plans import PlanTool, authorize_plan
@@ -319,8 +320,15 @@ class GatewayTools:
             proposal, duplicate = await self._repeated.review(proposal, admitted.proposer)
         admitted = replace(admitted, proposal=proposal)
         if request.preview:
-            return await self._previewer.preview(admitted)
+            return await self._preview(admitted, call)
         return await self._propose(admitted, request.wait_s, call, duplicate)
+
+    async def _preview(self, admitted: AuthorizedProposal, call: IncomingToolCall) -> Preview:
+        preview = await self._previewer.preview(admitted)
+        if self.reads and (run := dry_run_of(self.reads.catalog, admitted.proposal, preview)):
+            capability = await self.gateway.identify_caller(call.caller, call.name, "")
+            return await checked_for_agent(self.reads, capability, run, preview)
+        return preview
 
     async def _authorize(self, request: ToolRequest, call: IncomingToolCall) -> AuthorizedProposal | Withdrawn:
         match request:
@@ -343,7 +351,9 @@ class GatewayTools:
         if request.preview:
             return withdrawal_preview(view)
         view = await self._wait_for_command(view, mark, self._clock.awake_s() + request.wait_s, lambda each: each.done)
-        return await self._finalize_result(status_result(view), view, call, is_own=True)
+        answer = await self._finalize_result(status_result(view), view, call, is_own=True)
+        note = "The withdrawal worked. `state` and `error_code` only mean that the proposal will not run."
+        return answer.model_copy(update={"note": note}) if view.done else answer
 
     async def _propose(
         self, admitted: AuthorizedProposal, wait_s: int, call: IncomingToolCall, duplicate: Duplicate | None

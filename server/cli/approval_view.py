@@ -14,6 +14,7 @@ from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
 from execution.core._all_changes import unpack
+from execution.core._tools import wrapped_tool_name
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
 from server.admin._all_changes import fields_of, signed_results
@@ -57,10 +58,13 @@ def render_approval(
     approval, subject = shown.approval, shown.subject
     does, article = shown.action or "your approval", _article_label(subject)
     left_s = (shown.deadline_ms - now_ms) / 1000
+    hidden = FOR_MACHINES | SHOWN_SEPARATELY | (_IN_WORDS if article else set())
+    if isinstance(shown, CustomApprovalScreen) and wrapped_tool_name(shown.saga.root.command_type):
+        hidden |= {"object_id"}  # derived from arguments that are shown
     facts = [
         ("article", None if whole else article),
         ("when", shown.unauthorized or _describe_timing(subject, held)),
-        *shown.facts(() if whole else FOR_MACHINES | SHOWN_SEPARATELY | (_IN_WORDS if article else set())),
+        *shown.facts(() if whole else hidden),
         ("rules", approval.reason),
         ("approved by", approval_view(shown.saga).progress),
         (
@@ -79,9 +83,9 @@ def render_approval(
         *told,
         *_render_content(shown, whole=whole),
         *(_render_revision(revision, whole=whole) if revision else ()),
-        *(text_line(f"\n{note}", "yellow") for note in shown.notes),
         *_render_cautions(shown),
         *_render_summary(shown),
+        *(text_line(f"\n{note}", "yellow") for note in shown.notes),
         text_line(""),
     ]
 

@@ -143,6 +143,7 @@ def _approve_one(
     allow_similar: bool,
 ) -> None:
     from server.admin import approvals
+    from server.admin._recheck import with_current_notes
     from server.admin._revisions import compare_with_rejected
     from server.admin.approval_rules import store_rule
     from server.admin.freezes import restrictions_blocking
@@ -155,6 +156,7 @@ def _approve_one(
         shown = await approvals.load_pending_approval(at, command)
         similar = await similar_rule(at, shown) if allow_similar else None
         if show or content_hash is None:
+            shown = await with_current_notes(at, shown)
             asks = not show and not as_json and on_terminal()
             options = _quoted_options(at.config, home, operator_key)
             follows = [] if asks else render_decision_commands(shown, options, whole=full, allow_similar=allow_similar)

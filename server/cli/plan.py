@@ -1,4 +1,4 @@
-"""`remit preview` and `card`: dry runs, stored plans and workflow descriptions. These commands write nothing."""
+"""`remit preview` and `card`: dry runs, stored plans and workflow descriptions. They propose nothing."""
 
 from __future__ import annotations
 
@@ -172,9 +172,14 @@ def card(
 
 def _show_preview(home: Path | None, as_json: bool, work: Callable[[Installation], Awaitable[Preview]]) -> None:
     async def print_preview(at: Installation) -> None:
+        from server.agent_api._dry_runs import CheckedPreview
+        from server.cli._preview_changes import render_findings, render_waiting_changes
 
         found = await work(at)
-        Output(as_json).show(found.model_dump(exclude_none=True), *render_plan(found))
+        shown = list(render_findings(found)) if isinstance(found, CheckedPreview) else render_plan(found)
+        if found.command_id and not as_json:
+            shown += await render_waiting_changes(at, found.command_id)
+        Output(as_json).show(found.model_dump(exclude_none=True), *shown)
 
     with_installation(home, print_preview)
 
