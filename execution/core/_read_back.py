@@ -21,3 +21,10 @@ _FIELDS: Final = (READ_BACK, STORED, NOT_STORED)
 def without_read_back(data: Mapping[str, Any]) -> dict[str, Any]:
     """Return a result's other fields."""
     return {name: value for name, value in data.items() if name not in _FIELDS}
+
+
+NEW_KEYS: Final = "remit_new_keys"
+"""In a step's result, the keys that a database gave to inserted rows: `{table: {"keys": [...], "more": count}}`.
+
+A key is a text, or the first and last of a run of whole numbers. `more` counts those that did not fit.
+"""

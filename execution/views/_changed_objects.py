@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.core._all_changes import unpack
@@ -13,6 +13,7 @@ from execution.core._attachments import full_receipt
 from execution.core._changes import Change, ChangeAction, ChangeValue
 from execution.core._check_fields import DIFF_FIELD
 from execution.core._groups import is_group
+from execution.core._read_back import NEW_KEYS
 from execution.core.command import SagaState, parse_receipt
 from execution.views._change_lists import signed_changes
 from execution.views.search import search_words
@@ -20,6 +21,7 @@ from execution.views.search import search_words
 _ROW: Final = "row"
 _TABLE_WORDS_MAX: Final = 3
 _PATH_PARTS_MAX: Final = 4
+_RUN_MAX: Final = 100_000
 _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
 _COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown)?$")
 """Follows the table's name in an entry that only counts rows."""
@@ -30,10 +32,14 @@ _UNLISTED: Final = "(unlisted) "
 
 @dataclass(frozen=True, slots=True)
 class ChangedObject:
-    """A change as its approver saw it. `diff` is its part of the signed diff, if its values are not stored with it."""
+    """A change as its approver saw it. `diff` is its part of the signed diff, if its values are not stored with it.
+
+    With `is_key_only`, it only adds the key of a new row that is also listed without one.
+    """
 
     change: Change
     diff: str = ""
+    is_key_only: bool = False
 
     def lines(self) -> list[str]:
         """Return the removed and the added values, each after its sign."""
@@ -57,7 +63,36 @@ def changed_objects(saga: SagaState) -> list[ChangedObject]:
     if is_group(saga.root):
         return []
     results = [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
-    return [each for data in results for each in _objects_of_result(data)]
+    objects = [each for data in results for each in _objects_of_result(data)]
+    for data in results:
+        for table, assigned in data.get(NEW_KEYS, {}).items():
+            _add_new_keys(objects, table, assigned)
+    return objects
+
+
+def _add_new_keys(objects: list[ChangedObject], table: str, assigned: Mapping[str, Any]) -> None:
+    """Add the keys of a table's new rows. Only with a single row is it certain which values belong to the key."""
+    names = [f"{table} {key}" for key in _expanded(assigned["keys"])]
+    unnamed = f"{table} (new)"
+    listed = [index for index, each in enumerate(objects) if each.change.name.startswith(unnamed)]
+    if len(names) == len(listed) == 1 and not assigned["more"]:
+        row = objects[listed[0]]
+        change = replace(row.change, key=names[0], name=names[0] + row.change.name.removeprefix(unnamed))
+        objects[listed[0]] = replace(row, change=change)
+        return
+    changes = [Change(kind=_ROW, name=name, key=name, action=ChangeAction.CREATE) for name in names]
+    if more := assigned["more"]:
+        changes.append(Change(kind=_ROW, name=f"{table}: {more} more rows", action=ChangeAction.CREATE, count=more))
+    objects += [ChangedObject(change, is_key_only=True) for change in changes]
+
+
+def _expanded(keys: Sequence[str | Sequence[int]]) -> Iterator[str]:
+    for key in keys:
+        if isinstance(key, str):
+            yield key
+        else:
+            first, last = key
+            yield from map(str, range(first, min(last + 1, first + _RUN_MAX)))
 
 
 def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:

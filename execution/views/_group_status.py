@@ -166,6 +166,8 @@ def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
         said += " None has run."
         if all(call.changes for call in group.calls):
             said += f" If approved: {plan_sum(group.calls)}"
+            reasons = dict.fromkeys(call.changes.unlisted for call in group.calls if call.changes)
+            said = " ".join([said, *list(filter(None, reasons))[:_NOTICES_MAX]])
         warnings = tuple(f"Call {call.position}: {text}" for call in group.calls for text in call.warnings)
         return replace(view, say_to_user=said, warnings=(*view.warnings, *warnings))
     if not view.done and view.ending is None and view.approval.state == "NOT_REQUESTED":

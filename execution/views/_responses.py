@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from execution.core._attachments import SEALED, AttachmentKind, full_receipt
 from execution.core._media import split_media
+from execution.core._read_back import NEW_KEYS
 from execution.core._tools import TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import BusinessKey, marker
@@ -44,7 +45,8 @@ def _result_fields(conn: Connection, saga: SagaState, row: Command) -> dict[str,
     identity = {"id": receipt.resource_id, "url": receipt.reference, "version": receipt.version}
     if receipt.resource_id in (TOOL_ERROR, _step_key(conn, saga, row)):
         del identity["id"]
-    return {**{name: value for name, value in identity.items() if value}, **receipt.data}
+    data = {name: value for name, value in receipt.data.items() if name != NEW_KEYS}
+    return {**{name: value for name, value in identity.items() if value}, **data}
 
 
 def _step_key(conn: Connection, saga: SagaState, row: Command) -> str:

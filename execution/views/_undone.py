@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from typing import Final
 
 from execution.catalog import Catalog
 from execution.core._groups import Reversibility, is_group, link_of, progress_of
@@ -15,6 +17,10 @@ from execution.store import registry
 from execution.store._saved_values import load_saved_values
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
+from execution.views._quoted_titles import UNDO_PREFIX, quoted_title
+
+_PLAIN_SUCCESS: Final = r"is (completed and verified|completed, and the system has stored[^.,]*|done: [^.]*)\."
+"""How a status opens if it has no reservation."""
 
 
 def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
@@ -30,7 +36,7 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     undo_id = _undo_of_plan(conn, saga, catalog) if is_group(root) else _own_undo(conn, root, catalog)
     if undo_id is None:
         return view
-    said = f"{view.name or 'It'} was carried out, and was later undone by {undo_id}."
+    said = f"{view.name or 'It'} was carried out, and was undone later."
     return replace(view, undone_by=undo_id, live=False, say_to_user=said)
 
 
@@ -63,3 +69,15 @@ def _left_nothing_to_undo(conn: Connection, root: Command, catalog: Catalog) -> 
     saved = load_saved_values(conn, root.command_id)
     before, after = from_document(saved.before), from_document(saved.after)
     return bool(before and after and is_same_state(before, after))
+
+
+def with_finished_undo(view: CommandView) -> CommandView:
+    """Say that the change was undone, if its undo has completed and Remit has verified that."""
+    opening = re.match(f"{re.escape(view.name)} {_PLAIN_SUCCESS}", view.say_to_user)
+    is_undo = view.undoes or (view.group and all(call.undoes for call in view.group.calls))
+    if not (is_undo and opening and view.verified and view.short_title.startswith(UNDO_PREFIX)):
+        return view
+    name = "The change"
+    said = f"{name} was undone.{view.say_to_user[opening.end() :]}"
+    title = quoted_title(view.short_title.removeprefix(UNDO_PREFIX))
+    return replace(view, name=name, titled_name=title, say_to_user=said)

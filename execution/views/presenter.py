@@ -11,6 +11,7 @@ from execution.core._tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass, ReviewKind, State, Verdict
 from execution.store.connection import Connection
+from execution.views._quoted_titles import quoted_title
 from execution.views.titles import SPOKEN_CHARS_MAX, command_title, shorten_title
 
 Findings = tuple[Mapping[str, str], ...]
@@ -43,7 +44,9 @@ class Presenter:
 
     def titled_name(self) -> str:
         """Name the change for the agent that proposed it. This quotes the proposal, so it is not for logs or others."""
-        return shorten_title(command_title(self.saga), SPOKEN_CHARS_MAX) if self.is_named_by_title() else self.name()
+        if not self.is_named_by_title():
+            return self.name()
+        return quoted_title(shorten_title(command_title(self.saga), SPOKEN_CHARS_MAX))
 
     def is_named_by_title(self) -> bool:
         """Whether the object's key is a hash, which tells a person nothing."""

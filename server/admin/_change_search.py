@@ -188,6 +188,7 @@ def _matching_objects(objects: Sequence[ChangedObject], wanted: str) -> tuple[li
         kind = next(each.change.kind for each in objects if is_counted(each.change))
         return [], f"It may have changed this: {count:,} of its {plural(kind, 2)} were counted but not listed."
     matching = matching or _containing(objects, wanted)
+    matching = [each for each in matching if not each.is_key_only] or matching
     shown = [each for each in matching if not is_counted(each.change)][:_OBJECTS_SHOWN_MAX]
     others = sum(each.change.count for each in matching) - len(shown)
     if not others:

@@ -16,6 +16,7 @@ from execution.core.states import Blocker, State
 from execution.store import pending
 from execution.store.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
+from execution.views._quoted_titles import quoted_title
 from execution.views.search import SearchCriteria, search
 from server.admin.lookup import find_status
 from server.agent_api.results import format_time
@@ -148,7 +149,7 @@ def command_rows(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
         listed[same] += 1
         more = alike[same] - ALIKE_SHOWN
         if same is None or more == 1 or listed[same] <= ALIKE_SHOWN:
-            about = f"{_name_of(view)} on {view.site}"
+            about = _name_of(view) if view.site == "default" else f"{_name_of(view)} on {view.site}"
             about += f" ({view.shown_kind})" if view.shown_kind else ""
             about += " (withdrawal)" if view.takes_down else ""
             yield view.command_id, _format_state(view), about, view.proposed_by
@@ -159,7 +160,7 @@ def command_rows(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
 def _name_of(view: CommandView) -> str:
     """Plans, undos and the calls of wrapped tools have generated keys, so people know them by their titles."""
     if view.group or view.undoes or "." in view.intent:
-        return view.short_title
+        return quoted_title(view.short_title)
     return f"{view.object_label or view.object_id} v{view.object_version}"
 
 
@@ -167,6 +168,10 @@ def _format_state(view: CommandView) -> str:
     """Format the state, with the approval count or the end of a freeze window where relevant."""
     if view.waiting_for is not None and view.waiting_for.window_ends_ms is not None:
         return f"{view.state} until {format_timestamp(view.waiting_for.window_ends_ms)}"
+    if view.undone_by:
+        return f"{view.state}, undone"
+    if view.done and view.ending in ("withdrawn", "rejected", "cancelled"):
+        return f"{view.state}, {view.ending}"
     several = view.approval.progress if view.state == "AWAITING_APPROVAL" else None
     return f"{view.state}, {several}" if several else view.state
 

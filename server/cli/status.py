@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
+from execution.core._tools import wrapped_tool_name
+from execution.views._step_labels import step_label
 from server.admin._read_log import find_read
 from server.admin.lookup import find_status, saga_of
 from server.cli.freeze import format_restrictions
@@ -19,7 +21,7 @@ from server.cli.output import Output, render_document, render_fields, render_tab
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from execution.proposal import CommandView, WaitingFor
+    from execution.proposal import CommandView, StepView, WaitingFor
     from execution.store.authority import Restriction
     from server.installation import Installation
 
@@ -265,15 +267,29 @@ def render_steps(view: CommandView) -> RenderableType:
         return render_table(["call", "what", "state", "command", "error"], calls)
     rows = [
         (
-            " / ".join((*(child.name for child in view.nested_sagas if step.name in child.steps), step.name)),
+            " / ".join(
+                (*(child.name for child in view.nested_sagas if step.name in child.steps), step_label(view, step.name))
+            ),
             "not started" if step.state == "AUTHORIZED" else step.state,
             step.attempts,
-            step.reference or step.external_resource_id,
+            _step_reference(view, step),
             step.error_code,
         )
         for step in view.steps
     ]
     return render_table(["step", "state", "attempts", "reference", "error"], rows)
+
+
+def _step_reference(view: CommandView, step: StepView) -> str | None:
+    """Return the step's link or object. For a tool's call, leave out the IDs that Remit made up."""
+    if wrapped_tool_name(view.intent):
+        result = {} if view.undoes else view.results.get(step.name.lower(), {})
+        return step.reference or result.get("id")
+    return step.reference or step.external_resource_id
+
+
+def _step_list(view: CommandView, names: Sequence[str]) -> str:
+    return ", ".join(step_label(view, name) for name in names)
 
 
 def exit_code(view: CommandView) -> ExitCode:
@@ -301,11 +317,11 @@ def describe_command(view: CommandView) -> str:
     """Describe the command's progress in a paragraph."""
     answers = view.answers
     said = [view.titled_message]
-    said += [f"Completed: {', '.join(answers.succeeded)}."] if answers.succeeded else []
-    said += [f"Outcome unknown: {', '.join(answers.unknown)}. Remit checks the target system before any retry."] * bool(
-        answers.unknown
-    )
-    said += [f"Still to do: {', '.join(answers.remaining)}."] if answers.remaining else []
+    said += [f"Completed: {_step_list(view, answers.succeeded)}."] if answers.succeeded else []
+    said += [
+        f"Outcome unknown: {_step_list(view, answers.unknown)}. Remit checks the target system before any retry."
+    ] * bool(answers.unknown)
+    said += [f"Still to do: {_step_list(view, answers.remaining)}."] if answers.remaining else []
     said += [f"Rollback: {answers.compensation}."] if answers.compensation not in ("none", "not_needed", "") else []
     said += ["An external system was found to differ from the journal."] if answers.diverged else []
     said += [f"First error: {view.error_code}."] if view.error_code else []
@@ -421,7 +437,7 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
     from server.agent_api.results import format_time
 
     waiting = view.waiting_for
-    return [
+    fields: list[tuple[str, object]] = [
         ("command", view.command_id),
         (view.object_kind, f"{view.object_label or view.object_id} v{view.object_version} on {view.site}"),
         ("state", f"{view.state} ({view.phase})" if view.phase else view.state),
@@ -439,3 +455,8 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("approval rule", view.approval.rule or view.approval.why_manual),
         ("key", view.idempotency_key),
     ]
+    if wrapped_tool_name(view.intent):  # its key is a digest, which --json has
+        fields[1] = ("system", view.object_kind if view.site == "default" else f"{view.object_kind} on {view.site}")
+        plain = {"state": view.state, "approval": view.approval.state, "key": None}
+        return [(name, plain.get(name, value)) for name, value in fields]
+    return fields

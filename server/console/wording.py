@@ -131,6 +131,7 @@ _ENDINGS: Final = {
     "approval_expired": "expired",
     "superseded": "replaced",
     "revoked": "revoked",
+    "withdrawn": "withdrawn",
 }
 _READINESS_BADGES: Final[Mapping[str | None, tuple[str, str]]] = {
     "pending": ("calm", "not ready yet"),

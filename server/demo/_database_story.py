@@ -54,7 +54,7 @@ class _Story:
     async def finish(self, command_id: str) -> int:
         """Wait for success, and return the total credit in the database."""
         status = await self.wait(command_id, "SUCCESS")
-        self.play.say(f'"{status["say_to_user"]}"', "green")
+        self.play.say(status["say_to_user"], "green")
         credits = _customers.credits(self.shop)
         self.play.say(f"shop.db: customer {_CUSTOMER} has credit {credits.get(_CUSTOMER, 0)}")
         return sum(credits.values())

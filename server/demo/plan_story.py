@@ -72,7 +72,7 @@ class _Story:
         command_id: str = (await self.agent.call(tool, {**arguments, "wait_seconds": 0}))["command_id"]
         self.play.say(f"{tool} -> {command_id}")
         status = await self.wait(command_id, "AWAITING_APPROVAL")
-        self.play.say(f'"{status["say_to_user"].partition(" Console:")[0]}"')
+        self.play.say(status["say_to_user"].partition(" Console:")[0])
         return command_id
 
     async def propose_plan(self, calls: list[tuple[str, dict[str, Any]]]) -> str:
@@ -83,7 +83,7 @@ class _Story:
         """Wait for the end, show it, and return the server's changes that had not been shown."""
         status = await self.wait(command_id, state)
         changes = self.tell_changes()
-        self.play.say(f'"{status["say_to_user"]}"', "green")
+        self.play.say(status["say_to_user"], "green")
         self.play.say(f"files: {', '.join(self.files())}")
         return changes
 

@@ -30,7 +30,7 @@ from execution.core._check_fields import (
     STARTUP_FIELD,
     WARNING_FIELD,
 )
-from execution.core._read_back import NOT_STORED, STORED
+from execution.core._read_back import NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF
@@ -64,6 +64,7 @@ _CONTENT_FIELDS: Final = (
     PARTS_FIELD,
     STORED,
     NOT_STORED,
+    NEW_KEYS,
 )
 PACKAGES: Final = ("mcp", "pydantic", "sqlalchemy", "httpx", "aiosmtplib", "pyjwt", "cryptography")
 _TELLING: Final = frozenset(

@@ -39,6 +39,11 @@ async def test_cell_values_stay_text_until_they_are_erased(lite, tmp_path):
         assert (await agent.approve(single))["state"] == "SUCCESS"
         assert MARKUP in await page(f"/commands/{single['command_id']}")
         assert str(lite.path) in await page("/systems")
+        await agent.read("shop_sql", sql=f"SELECT '{MARKUP}'")
+        for path, scheme in (("/history?q=note+1", "dark"), ("/acts", "light")):
+            await window.prefer(scheme)
+            assert MARKUP in await page(path)
+            assert await window.accessibility_faults() == []
 
         assert (await desk.asks("artifact", "erase", single["command_id"], "--reason", "asked", "--yes")).code == 0
         assert MARKUP not in await page(f"/commands/{single['command_id']}")

@@ -165,7 +165,7 @@ async def test_erasing_a_plan_erases_its_calls_and_their_undos(shelf):
     async with planning(shelf.desk) as agent:
         ended = await agent.run_plan(*items(["ada-lovelace", "b"]), title="For ada-lovelace")
     assert shelf.effects() == ["add ada-lovelace", "remove ada-lovelace"]
-    assert "For ada-lovelace on default (plan)" in (await shelf.desk.asks("ls", as_json=False)).stdout
+    assert '"For ada-lovelace" (plan)' in (await shelf.desk.asks("ls", as_json=False)).stdout
     await shelf.operator("artifact", "erase", ended["command_id"], "--reason", "request", "--yes")
     listed = (await shelf.desk.asks("ls", as_json=False)).stdout
     assert ("Plan of 2 calls" in listed, "For ada" in listed) == (True, False)

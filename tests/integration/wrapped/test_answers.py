@@ -38,7 +38,7 @@ async def test_an_undeclared_argument_is_flagged_and_kept_out_of_the_title(desk,
 async def test_a_waiting_call_is_named_for_its_own_agent_only_and_no_command_approves_it(desk, upstream):
     async with desk.serving() as agent:
         status = await agent.propose("notes_save", {"path": "/notes/budget.md"})
-    assert status["say_to_user"].startswith("Save: budget.md is waiting for your approval.")
+    assert status["say_to_user"].startswith('"Save: budget.md" is waiting for your approval.')
     assert status["console_url"] in status["say_to_user"]
     assert "remit approve" not in json.dumps(status)
     async with open_installation(load_config(desk.home)) as at:
@@ -187,5 +187,5 @@ async def test_an_abandoned_unknown_outcome_is_not_called_a_failure(desk, upstre
         [review] = (await desk.asks("review", "ls")).document["reviews"]
         assert (await desk.asks("review", "rule", review["review_id"], "abandon", "--reason", "Unclear")).code == 0
         status = await agent.send(QUERY, {"command_id": status["command_id"], "until": "done"})
-    assert status["say_to_user"].startswith("It is not known whether Save took effect.")
+    assert status["say_to_user"].startswith('It is not known whether "Save" took effect.')
     assert (status["done"], status["answers"]["executed"]) == (True, "unknown")

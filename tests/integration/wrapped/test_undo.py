@@ -100,7 +100,7 @@ async def test_an_undo_never_overwrites_a_later_change(desk, notes):
         (notes / "b.md").write_text("1")
         proposed = (await desk.asks("undo", both["command_id"])).document
         assert (await desk.asks("undo", both["command_id"])).document == proposed | {"deduplicated": True}
-        assert "Undo: Two on default (plan)" in (await desk.asks("ls", as_json=False)).stdout
+        assert '"Undo: Two" (plan)' in (await desk.asks("ls", as_json=False)).stdout
         assert (await approved(agent, await agent.settled(proposed)))["state"] == "SUCCESS"
     assert contents(notes) == {"a.md": b"old"}
 
