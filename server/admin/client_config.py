@@ -81,10 +81,10 @@ def client_configuration(
     match way:
         case ConnectionMode.CONNECT:
             connect = (*at.remit, "connect", at.url, "--token-file", str(at.token_file))
-            return _stdio_configuration(host, (*connect, "--brief") if brief else connect)
+            return stdio_configuration(host, (*connect, "--brief") if brief else connect)
         case ConnectionMode.STDIO:
             words = ("serve", "--stdio", "--home", str(at.home), "--token-file", str(at.token_file))
-            return _stdio_configuration(host, (*at.remit, *words))
+            return stdio_configuration(host, (*at.remit, *words))
         case ConnectionMode.HTTP:
             return _http_configuration(host, at)
 
@@ -103,7 +103,7 @@ def _windows_launcher(host: McpHost) -> tuple[str, ...]:
     return wsl_launcher() if host in (McpHost.CLAUDE_DESKTOP, McpHost.CURSOR, McpHost.VSCODE) else ()
 
 
-def _stdio_configuration(host: McpHost, words: tuple[str, ...]) -> Mapping[str, Any]:
+def stdio_configuration(host: McpHost, words: tuple[str, ...]) -> Mapping[str, Any]:
     command, *arguments = (*_windows_launcher(host), *words)
     entry = {"command": command, "args": arguments}
     if host is McpHost.VSCODE:

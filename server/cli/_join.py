@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import typer
 
-from server.admin.client_config import McpHost, _stdio_configuration, format_configuration
+from server.admin.client_config import McpHost, format_configuration, stdio_configuration
 from server.cli.options import JsonOption
 from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
@@ -64,7 +64,7 @@ def join(
     asyncio.run(stored.replace(signed_in.model_copy(update={"options": options})))
 
     connect = (*own_command(), "connect", url, "--sign-in", str(stored.file), *trust, "--brief")
-    entry = _stdio_configuration(host, connect)
+    entry = stdio_configuration(host, connect)
     by_hand = f"Add this to the client's configuration, unless it is there:\n{format_configuration(host, entry)}"
     try:
         installed = client_files.install(host, entry, target) if target else None
@@ -116,9 +116,9 @@ def _network_settings(ca: Path | None, proxy: str | None) -> NetworkSettings:
 
 def _sign_in_file(url: str, host: McpHost) -> Path:
     """Return the file for this server and client, after creating its folder."""
-    from server.configuration.loader import _state_folder
+    from server.configuration.loader import state_folder
 
-    folder = _state_folder() / "remit/sign-ins"
+    folder = state_folder() / "remit/sign-ins"
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     return folder / f"{host.value}-{hashlib.sha256(url.encode()).hexdigest()[:12]}.json"
 

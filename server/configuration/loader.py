@@ -294,7 +294,7 @@ def existing_home(option: Path | None) -> Path:
     home = find_home(option)
     if option or environment_variable(HOME_VARIABLE) or os.path.lexists(home):
         return home
-    known = _known_homes.existing_homes(_state_folder(), CONFIG_NAME)
+    known = _known_homes.existing_homes(state_folder(), CONFIG_NAME)
     if len(known) > 1:
         fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
         raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
@@ -302,10 +302,10 @@ def existing_home(option: Path | None) -> Path:
 
 
 def _remember_home(home: Path) -> None:
-    _known_homes.remember_home(_state_folder(), home)
+    _known_homes.remember_home(state_folder(), home)
 
 
-def _state_folder() -> Path:
+def state_folder() -> Path:
     try:
         return folder_from_environment("XDG_STATE_HOME") or Path.home() / ".local/state"
     except RuntimeError:  # the account has no home directory, as in some containers

@@ -15,7 +15,7 @@ from adapters.upstream.sign_ins import SignIn
 from server.exits import CommandFailed, ExitCode
 from server.transport._joined import origin_of
 from server.wrapping._browser import BrowserSignIn
-from server.wrapping._sign_in import _run_sign_in_flow
+from server.wrapping._sign_in import run_sign_in_flow
 
 WAIT_S: Final = 86_400
 """A new person waits for the administrator to confirm their passkey."""
@@ -48,7 +48,7 @@ async def sign_in_to_remit(url: str, invitation: str, client_name: str, network:
     browser = _JoinBrowser(origin_of(url), invitation)
     try:
         async with asyncio.timeout(WAIT_S):
-            return await _run_sign_in_flow(url, network, None, None, {}, browser=browser, client_name=client_name)
+            return await run_sign_in_flow(url, network, None, None, {}, browser=browser, client_name=client_name)
     except (OAuthFlowError, OSError, ValueError) as error:
         cause, fix = _explain(error, origin_of(url), has_opened=browser.has_opened)
         raise CommandFailed("not_authenticated", f"The sign-in failed: {cause}.", fix, ExitCode.AUTH) from None

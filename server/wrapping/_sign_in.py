@@ -88,7 +88,7 @@ def sign_in(
     logging.getLogger("mcp.client.auth").setLevel(logging.CRITICAL)  # its tracebacks can quote a token response
     fix = "Run the command again."
     try:
-        return asyncio.run(asyncio.wait_for(_run_sign_in_flow(url, network, client_id, secret, options), WAIT_S))
+        return asyncio.run(asyncio.wait_for(run_sign_in_flow(url, network, client_id, secret, options), WAIT_S))
     except TimeoutError:
         cause = f"it was not completed within {WAIT_S / 60:g} minutes"
     except OAuthRegistrationError:
@@ -136,7 +136,7 @@ def _with_offline_access(page: str) -> str:
     return f"{page}&access_type=offline" + ("" if "&prompt=" in page else "&prompt=consent")
 
 
-async def _run_sign_in_flow(
+async def run_sign_in_flow(
     url: str,
     network: NetworkSettings,
     client_id: str | None,
