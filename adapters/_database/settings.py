@@ -75,11 +75,6 @@ class Settings(BaseModel):
         return Location.of(self.kind)(self)
 
     @property
-    def is_sqlite(self) -> bool:
-        """Whether the database is a SQLite file."""
-        return bool(self.path)
-
-    @property
     def marker(self) -> str:
         """The marker table's qualified and quoted name."""
         return quoted(*self.location.marker)

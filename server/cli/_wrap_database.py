@@ -1,4 +1,4 @@
-"""`remit wrap NAME --database URL`: connects PostgreSQL or SQLite, and tells `remit unwrap` how to clean up."""
+"""`remit wrap NAME --database URL`: connects a database, and tells `remit unwrap` how to clean up."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Final
 
 from adapters._database.settings import Settings
-from adapters._database.setup import preparation, scripts
-from adapters._database.setup.replication import how_to_confirm
-from adapters._database.setup.url import SetupError, parse_target
+from adapters._database.setup import preparation
+from adapters._database.setup.plan import Plan, Request, Setup, SetupError
+from adapters._database.setup.url import parse_target
 from execution.api.model import Secret
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
@@ -65,13 +65,13 @@ class DatabaseOptions:
 def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
     """Prepare the database and save its settings. A first run that fails leaves nothing in the database."""
     saved = _saved(name, home)
-    if options.target is None and not (saved and saved.is_sqlite):
+    if options.target is None and not (saved and saved.path):
         url = shlex.quote(saved.url.replace("://", "://OWNER@", 1)) if saved else "URL"
         fix = with_home(f"Run `remit wrap {name} --database {url}`.", home)
         raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
     try:
         target = parse_target(saved.path if saved and options.target is None else options.target or "")
-        request = preparation.Request(
+        request = Request(
             saved=saved,
             marker_schema=_marker_schema(name, saved, options.subscribers_have),
             new_password=new_secret,
@@ -102,7 +102,8 @@ def removal_sql(config: Config, name: str) -> list[str]:
     with suppress(ConfigError):  # broken settings must not keep the operator from unwrapping
         for place in validated_places(config, name, Settings).values():
             lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
-            lines += [f"  {statement};" for statement in scripts.removal_statements(place.settings)]
+            removal = Setup.of(place.settings.kind)().removal_statements(place.settings)
+            lines += [f"  {statement};" for statement in removal]
     return lines
 
 
@@ -117,9 +118,7 @@ def _marker_schema(name: str, saved: Settings | None, on_subscribers: str | None
     return on_subscribers
 
 
-def _with_subscribers_ready(
-    plan: preparation.Plan, request: preparation.Request, *, may_ask: bool
-) -> tuple[preparation.Plan, preparation.Request]:
+def _with_subscribers_ready(plan: Plan, request: Request, *, may_ask: bool) -> tuple[Plan, Request]:
     """Create no marker table that would stop logical replication. --yes cannot know that subscribers are ready."""
     warning = plan.replication_warning
     if not warning:
@@ -130,11 +129,11 @@ def _with_subscribers_ready(
             request = replace(request, are_subscribers_ready=True)
             return plan.revised(request), request
     if plan.creates_marker:
-        raise SetupError("marker_published", warning, f"Nothing was changed. {how_to_confirm(plan.settings)}")
-    return replace(plan, notes=[*plan.notes, f"{warning} {how_to_confirm(plan.settings)}"]), request
+        raise SetupError("marker_published", warning, f"Nothing was changed. {plan.replication_fix}")
+    return replace(plan, notes=[*plan.notes, f"{warning} {plan.replication_fix}"]), request
 
 
-def _confirmed(plan: preparation.Plan, request: preparation.Request, *, yes: bool) -> preparation.Plan:
+def _confirmed(plan: Plan, request: Request, *, yes: bool) -> Plan:
     """Show the plan, ask the one question, and return the plan that the operator chose."""
     shown = _without_passwords(plan.statements)
     heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
@@ -165,12 +164,10 @@ def _ask_row_choice() -> str:
 
 
 def _without_passwords(statements: Sequence[str]) -> list[str]:
-    return [re.sub(r"PASSWORD '.*'$", "PASSWORD '<generated>'", statement) for statement in statements]
+    return [re.sub(r"(PASSWORD|IDENTIFIED BY) '.*'$", r"\1 '<generated>'", statement) for statement in statements]
 
 
-def _run(
-    name: str, plan: preparation.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool
-) -> None:
+def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
     try:
         plan.run()
         _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
@@ -180,18 +177,18 @@ def _run(
         raise
 
 
-def _print_sql(name: str, plan: preparation.Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
+def _print_sql(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
     """The settings are saved now, because a later run would generate other passwords."""
     advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
     with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
         _save(name, plan, saved, home, output, yes=True, statements=plan.statements, notes=[*plan.notes, advice])
     if not output.as_json:
-        print("\n".join(f"{statement};" for statement in ("BEGIN", *plan.statements, "COMMIT")))
+        print(Setup.of(plan.settings.kind)().script(plan.statements))
 
 
 def _save(
     name: str,
-    plan: preparation.Plan,
+    plan: Plan,
     saved: Settings | None,
     home: Path | None,
     output: Output,

@@ -14,6 +14,7 @@ from adapters._database.connection.client import Database
 from adapters._database.reads.schema import SchemaQuery, read_schema
 from adapters._database.setup import preparation
 from adapters._database.setup.doctor import check
+from adapters._database.setup.plan import Request
 from adapters._database.setup.url import parse_target
 from server.machine import new_secret
 from tests.benchmarks.baselines import Unavailable, print_ratio
@@ -67,7 +68,7 @@ def create_tables(server, count):
 def measure(url, count):
     """Set the database up, read from it, and remove Remit again. Return the seconds of each job."""
     schema = f"remit_{uuid.uuid4().hex[:8]}"
-    request = preparation.Request(
+    request = Request(
         saved=None, marker_schema=schema, new_password=new_secret, ask_password=lambda _: None, all_rows=True
     )
     began = time.perf_counter()

@@ -16,11 +16,13 @@ import pymysql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from adapters._database.connection.client import Database
+from adapters._database.postgresql.setup import scripts
+from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
+from adapters._database.postgresql.setup.needs import Needs
+from adapters._database.postgresql.setup.survey import postgresql_relations
 from adapters._database.settings import Settings, quoted
-from adapters._database.setup import scripts
-from adapters._database.setup.dependencies import DEPENDENCIES, Dependencies
-from adapters._database.setup.needs import Needs
-from adapters._database.setup.survey import postgresql_relations
+from adapters._database.setup.logins import own_logins
+from adapters._database.sqlite.setup.preparation import MARKER_STATEMENTS
 from execution.api.model import Secret
 from tests.database.portable import for_mysql
 from tests.testbeds import pgbouncer
@@ -107,7 +109,7 @@ class PostgresqlBed(Bed):
             self._kept.close()
 
     def settings(self, **options):
-        reader, writer = scripts.own_logins(f"remit_{self.name}")
+        reader, writer = own_logins(f"remit_{self.name}")
         defaults = {
             "url": self.url,
             "marker_schema": f"remit_{self.name}",
@@ -182,7 +184,7 @@ class SqliteBed(Bed):
 
     def settings(self, **options):
         settings = Settings(path=str(self.path), **options)
-        self.sql("; ".join(scripts.marker_statements(settings)))
+        self.sql("; ".join(MARKER_STATEMENTS))
         return settings
 
 

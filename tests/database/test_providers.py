@@ -6,12 +6,23 @@ from urllib.parse import quote
 
 import pytest
 
-from adapters._database.setup.url import SetupError, parse_target, stored_url
+from adapters._database.postgresql.setup.url import stored_url
+from adapters._database.setup.plan import SetupError
 from execution.api.model import Rejected, Unavailable
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, PostgresqlBed, verifier
 from tests.database.providers import Gateway, managed_server
-from tests.database.wrapping import change, doctors_warnings, section, target, traces, unwrap, wrap, wrapped
+from tests.database.wrapping import (
+    change,
+    doctors_warnings,
+    parameters_of,
+    section,
+    target,
+    traces,
+    unwrap,
+    wrap,
+    wrapped,
+)
 from tests.testbeds.pgbouncer import pgbouncer
 
 NOTES = "CREATE TABLE note (id integer PRIMARY KEY, body text); INSERT INTO note VALUES (1, 'old');"
@@ -67,7 +78,8 @@ async def test_supabases_pooler_gets_the_project_after_each_login(server, manage
 async def test_cleanup_names_the_owner_because_current_user_crashes_older_supabase(server, managed, desk, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(
-            "adapters._database.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
+            "adapters._database.postgresql.setup.scripts.login_statement",
+            lambda login, *_, **__: f"CREATE ROLE {login}",
         )
         assert (await wrap(desk, managed)).document["error"]["code"] == "login_refused"
     await wrapped(desk, managed)
@@ -223,11 +235,11 @@ async def test_a_write_that_reaches_a_standby_can_be_retried(server, managed):
     ],
 )
 def test_other_drivers_parameters_are_translated(pasted, stored):
-    assert parse_target(pasted)["password"] == "pw"
-    assert stored_url(parse_target(pasted)) == stored
+    assert parameters_of(pasted)["password"] == "pw"
+    assert stored_url(parameters_of(pasted)) == stored
 
 
 def test_a_url_for_cloud_sqls_java_connector_points_to_the_proxy():
     with pytest.raises(SetupError) as caught:
-        parse_target("jdbc:postgresql:///shop?cloudSqlInstance=a:b:c&socketFactory=com.google.Factory")
+        parameters_of("jdbc:postgresql:///shop?cloudSqlInstance=a:b:c&socketFactory=com.google.Factory")
     assert "Auth Proxy" in caught.value.fix

@@ -6,7 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters._database.reads.query import RESULT_BYTES_MAX, Query, run_query
+from adapters._database.reads.query import Query, run_query
+from adapters._database.reads.results import RESULT_BYTES_MAX
 from adapters._database.reads.schema import SchemaQuery, read_schema
 from execution.api.model import Rejected
 

@@ -6,10 +6,10 @@ from contextlib import closing
 import psycopg
 import pytest
 
+from adapters._database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
 from adapters._database.privacy.secret_names import looks_secret
-from adapters._database.setup.copies import postgresql_data_flow, sqlite_data_flow
 from adapters._database.setup.leave_out import with_leave_out
-from adapters._database.setup.survey import postgresql_relations, sqlite_relations
+from adapters._database.sqlite.setup.survey import sqlite_data_flow, sqlite_relations
 from tests.database.test_reads import query, refusal
 from tests.database.writing import Writer
 

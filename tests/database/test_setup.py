@@ -7,13 +7,16 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 
-from adapters._database.setup.leave_out import looks_secret
-from adapters._database.setup.url import SetupError, parse_target, stored_url
+from adapters._database.postgresql.setup.url import stored_url
+from adapters._database.privacy.secret_names import looks_secret
+from adapters._database.setup.plan import SetupError
+from adapters._database.setup.url import parse_target
+from adapters._database.sqlite.setup.preparation import database_path
 from server._isolated import checks
 from server.configuration.loader import ConfigError, load_config
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, verifier
-from tests.database.wrapping import rows_as, section, target, traces, unwrap, wrap, wrapped
+from tests.database.wrapping import parameters_of, rows_as, section, target, traces, unwrap, wrap, wrapped
 from tests.integration.wrapped.conftest import WrapDesk
 
 SHOP = """
@@ -255,7 +258,7 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
 async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatch):
     pg.sql(SHOP)
     monkeypatch.setattr(
-        "adapters._database.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
+        "adapters._database.postgresql.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
     )
     assert (await wrap(desk, pg)).document["error"]["code"] == "login_refused"
     assert traces(pg) == []
@@ -315,7 +318,7 @@ def test_a_journal_and_other_files_are_refused(desk, tmp_path):
     ],
 )
 def test_urls_are_read_as_people_paste_them(pasted, password, stored):
-    parameters = parse_target(pasted)
+    parameters = parameters_of(pasted)
     assert (parameters["user"], parameters.get("password")) == ("o", password)
     assert stored_url(parameters) == stored
 
@@ -330,14 +333,14 @@ def test_sqlite_paths_are_read_as_people_paste_them(tmp_path, monkeypatch):
         f"sqlite://{path}",
         f"jdbc:sqlite:{path}",
     ):
-        assert parse_target(pasted) == path
+        assert database_path(parse_target(pasted).text) == path
 
 
 @pytest.mark.parametrize(
     ("pasted", "said"),
     [
-        ("mysql+pymysql://o:hunter2@db/shop", "MySQL"),
-        ("jdbc:mariadb://db/shop?password=hunter2", "MariaDB"),
+        ("mssql+pyodbc://o:hunter2@db/shop", "SQL Server"),
+        ("jdbc:oracle://db/shop?password=hunter2", "Oracle"),
         ("postgresql://o:hunter2?hunter2=x@db/shop", "not valid"),
         ("postgresql://o:hunter2/shop", "not valid"),
         ("postgresql://o:hunter2@db/shop?sslmod=require", "sslmod"),
@@ -347,7 +350,7 @@ def test_sqlite_paths_are_read_as_people_paste_them(tmp_path, monkeypatch):
 )
 def test_other_urls_are_refused_without_their_password(pasted, said):
     with pytest.raises(SetupError) as caught:
-        parse_target(pasted)
+        parameters_of(pasted)
     assert said in caught.value.message
     assert "hunter2" not in caught.value.message + caught.value.fix
 

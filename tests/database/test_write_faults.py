@@ -26,10 +26,10 @@ COUNT = "SELECT count(*) FROM account"
 
 
 def lose_connection(session):
-    if not session.settings.is_sqlite:
+    if not session.settings.path:
         with socket.socket(fileno=os.dup(session.driver.fileno())) as connection:
             connection.shutdown(socket.SHUT_RDWR)
-    if session.settings.is_sqlite or session.is_commit_sent:
+    if session.settings.path or session.is_commit_sent:
         raise ConnectionError("lost")
 
 

@@ -5,7 +5,13 @@ from urllib.parse import quote
 
 import psycopg
 
+from adapters._database.postgresql.setup.url import connection_parameters
+from adapters._database.setup.url import parse_target
 from tests.database.beds import OWNER_PASSWORD
+
+
+def parameters_of(pasted):
+    return connection_parameters(parse_target(pasted).text)
 
 
 def target(db, url=None):

@@ -3,60 +3,28 @@
 from __future__ import annotations
 
 import re
-import sqlite3
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
-import psycopg
-
-from adapters._database.privacy.column_types import POSTGRESQL_TYPES, SQLITE_TYPES, TableName, Types, types_by_table
+from adapters._database.privacy.column_types import TableName, Types
 from adapters._database.privacy.secret_names import can_hold_text, words
-from adapters._database.settings import SQLITE_SCHEMA, Settings
-from adapters._database.statement.text import tokenize
+from adapters._database.settings import Settings
 
 ColumnName = tuple[str, str, str]
 
-_TRIGGERS: Final = """
-SELECT nspname, relname, prosrc, encode(tgargs, 'escape'), tgoldtable, tgnewtable
-FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_class c ON c.oid = tgrelid
-JOIN pg_namespace n ON n.oid = relnamespace WHERE NOT tgisinternal
-"""
-_FUNCTIONS: Final = """
-SELECT lower(proname), string_agg(prosrc, ';') FROM pg_proc
-WHERE pronamespace <> 'pg_catalog'::regnamespace AND prosrc ~* 'insert' GROUP BY 1
-"""
-# Each row is a column and the column that it repeats: through a foreign key, or as a generated column.
-_DERIVED: Final = """
-WITH pairs (relation, number, source, source_number) AS (
-  SELECT conrelid, unnest(conkey), confrelid, unnest(confkey) FROM pg_constraint WHERE contype = 'f'
-  UNION SELECT adrelid, adnum, adrelid, found[1]::int2
-  FROM pg_attrdef, regexp_matches(adbin::text, ':varattno (\\d+)', 'g') AS found)
-SELECT n.nspname, c.relname, a.attname, sn.nspname, s.relname, sa.attname FROM pairs
-JOIN pg_class c ON c.oid = relation JOIN pg_namespace n ON n.oid = c.relnamespace
-JOIN pg_attribute a ON a.attrelid = relation AND a.attnum = number
-JOIN pg_class s ON s.oid = source JOIN pg_namespace sn ON sn.oid = s.relnamespace
-JOIN pg_attribute sa ON sa.attrelid = source AND sa.attnum = source_number
-"""
-_SQLITE_FOREIGN_KEYS: Final = """
-SELECT 'main', m.name, f."from", 'main', f."table", p.name FROM sqlite_master m, pragma_foreign_key_list(m.name) f
-JOIN pragma_table_xinfo(f."table") p ON p.name = f."to" COLLATE NOCASE OR (f."to" IS NULL AND p.pk = f.seq + 1)
-WHERE m.type = 'table'
-"""
-_SQLITE_GENERATED: Final = """
-SELECT m.name, c.name, m.sql FROM sqlite_master m, pragma_table_xinfo(m.name) c
-WHERE m.type = 'table' AND m.rootpage > 0 AND c.hidden > 1
-"""
 _NOT_COPYING: Final = re.compile(
     r"--[^\n]*|/\*.*?\*/|\b(?:return|raise)\b[^;]*|\bend\s+if\b|\b(?:els)?if\b[^;]*?\bthen\b", re.S
 )
-_INSERT: Final = re.compile(r"\b(?:insert|replace)(?:\s+or\s+\w+)?\s+into\s+(?:(\w+)\.)?(\w+)\s*(?:\(([\w\s,]*)\))?")
+_INSERT: Final = re.compile(
+    r"\b(?:insert|replace)(?:\s+or\s+\w+|\s+ignore)?\s+into\s+(?:(\w+)\.)?(\w+)\s*(?:\(([\w\s,]*)\))?"
+)
 _WHOLE_ROW: Final = re.compile(r"\b(?:new|old)\b(?!\.\w)|\bcurrent_query\b")
 _ABOUT_THE_CHANGE: Final = re.compile(
     r"(^|_)(id|op|operation|action|event|type|kind|label|table|schema|name|user|by|role|addr|ip|oid|relid)$"
 )
-_HISTORY_WORDS: Final = r"(?:audit(?:s|_?logs?|_trail)?|histor(?:y|ies|ical)|versions?|revisions?|logs?|archive|backup)"
+HISTORY_WORDS: Final = r"(?:audit(?:s|_?logs?|_trail)?|histor(?:y|ies|ical)|versions?|revisions?|logs?|archive|backup)"
 _HISTORY_TABLE: Final = re.compile(r"audit|histor|(^|_)(versions?|revisions?|activity_log|logged_actions)$")
 _RECORD_COLUMN: Final = re.compile(
     r"object(_changes)?|(audited_|recorded_)?changes(_text)?|serialized_data|row_data|changed_fields|(old_)?record"
@@ -121,7 +89,7 @@ class DataFlow:
             by_name[_singular(words(name))] |= columns
         for table, types in self.types.items():
             name = words(table[1])
-            original = re.sub(rf"_{_HISTORY_WORDS}$|^{_HISTORY_WORDS}_|historical", "", name)
+            original = re.sub(rf"_{HISTORY_WORDS}$|^{HISTORY_WORDS}_|historical", "", name)
             repeated = by_name[_singular(original)] - {"id"} if original != name else set()
             is_history = _HISTORY_TABLE.search(name) or _HISTORY_TABLE.search(words(table[0]))
             for column, type_name in types.items():
@@ -134,50 +102,16 @@ def _singular(name: str) -> str:
     return name.removesuffix("s")
 
 
-def postgresql_data_flow(connection: psycopg.Connection[Any]) -> DataFlow:
-    """Read the catalog. A trigger's code includes that of the functions which it calls directly."""
-    types = types_by_table(connection.execute(POSTGRESQL_TYPES))
-    tables = _by_name(types)
-    functions = dict(connection.execute(_FUNCTIONS).fetchall())
-    triggers = []
-    for schema, table, code, arguments, *transition_tables in connection.execute(_TRIGGERS):
-        called = [functions.get(name, "") for name in set(re.findall(r'(\w+)"?\s*\(', code.lower()))]
-        text = ";".join([code, *called])
-        for name in filter(None, transition_tables):
-            text = re.sub(rf"\b{re.escape(name)}\b", "new", text)
-        # A general history trigger, which may be compiled, gets its table as an argument.
-        named = [each for each in arguments.split("\\000") if re.search(_HISTORY_WORDS, each.lower())]
-        text += "".join(f"; insert into {name} select new" for name in named)
-        triggers.append(_trigger((schema, table), text, types, tables))
-    return DataFlow(types, triggers, [(row[:3], row[3:]) for row in connection.execute(_DERIVED)])
-
-
-def sqlite_data_flow(connection: sqlite3.Connection) -> DataFlow:
-    """Read the catalog."""
-    types = types_by_table(connection.execute(SQLITE_TYPES))
-    tables = _by_name(types)
-    triggers = [
-        _trigger(table, re.split(r"(?i)\bbegin\b", code, maxsplit=1)[-1], types, tables)
-        for name, code in connection.execute("SELECT tbl_name, sql FROM sqlite_master WHERE type = 'trigger'")
-        for table in tables.get(name.lower(), ())
-    ]
-    derived = [(row[:3], row[3:]) for row in connection.execute(_SQLITE_FOREIGN_KEYS)]
-    for table, column, sql in connection.execute(_SQLITE_GENERATED):
-        text = tokenize(sql, is_sqlite=True)
-        for definition in text[text.find("(") + 1 : text.find(")")].split():
-            if definition.tokens[0].text == column.lower():
-                derived += [((SQLITE_SCHEMA, table, column), (SQLITE_SCHEMA, table, name)) for name in definition.names]
-    return DataFlow(types, triggers, derived)
-
-
-def _by_name(types: Types) -> Mapping[str, Sequence[TableName]]:
+def tables_by_name(types: Types) -> Mapping[str, Sequence[TableName]]:
+    """Group the tables of all schemas by their name in lower case."""
     tables = defaultdict(list)
     for table in types:
         tables[table[1].lower()].append(table)
     return tables
 
 
-def _trigger(table: TableName, code: str, types: Types, tables: Mapping[str, Sequence[TableName]]) -> _Trigger:
+def copying_trigger(table: TableName, code: str, types: Types, tables: Mapping[str, Sequence[TableName]]) -> _Trigger:
+    """Read from a trigger's code what it copies, and where to."""
     text = _NOT_COPYING.sub(" ", re.sub(r'["`\[\]]', "", code.lower()))
     targets: defaultdict[TableName, list[str]] = defaultdict(list)
     for schema, name, listed in _INSERT.findall(text):

@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
+from typing import Final
 
 from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.secret_names import looks_secret as looks_secret
 from adapters._database.settings import Settings
 from adapters._database.setup.copies import DataFlow
+from adapters._database.setup.plan import SetupError
 from adapters._database.setup.survey import Relation
-from adapters._database.setup.url import SetupError
 
+_JOURNAL_TABLES: Final = frozenset({"store_meta", "commands", "approvals"})
 _Name = tuple[str, ...]
 
 
@@ -53,7 +55,7 @@ def with_leave_out(
 
 
 def without_missing_names(settings: Settings, relations: Sequence[Relation]) -> Settings:
-    """Forget the left-out names that SQLite no longer has. Until then, reads assume that they were renamed."""
+    """Forget the left-out names that no longer exist. Until then, reads may assume that they were renamed."""
     known = {".".join(name).lower() for name in all_names(relations)}
     return settings.model_copy(
         update={"leave_out": tuple(each for each in settings.leave_out if each.lower() in known)}
@@ -70,9 +72,28 @@ def all_names(relations: Sequence[Relation]) -> list[_Name]:
     return list(dict.fromkeys(names))
 
 
+def shown_tables(settings: Settings, relations: Sequence[Relation]) -> list[Relation]:
+    """Return the tables and views that are not left out."""
+    return [each for each in relations if each.is_offered and not settings.hides(each.schema, each.name)]
+
+
+def usable_tables(settings: Settings, relations: Sequence[Relation]) -> set[tuple[str, str]]:
+    """Return the shown tables on which setup can grant rights."""
+    return {(each.schema, each.name) for each in shown_tables(settings, relations) if each.is_grantable}
+
+
+def refuse_journal(settings: Settings, relations: Sequence[Relation]) -> None:
+    """Raise SetupError if agents could reach a Remit journal."""
+    for schema in {each.schema for each in relations if not settings.hides(each.schema)}:
+        if {each.name for each in relations if each.schema == schema} >= _JOURNAL_TABLES:
+            other_way = f", or add --leave-out {schema}" if settings.location.has_schemas else ""
+            problem = "This database holds a Remit journal, which agents must not reach."
+            raise SetupError("own_journal", problem, f"Choose your application's database{other_way}.")
+
+
 def _resolve(word: str, names: Sequence[_Name], option: str) -> list[_Name]:
     """Match a whole name or one without its schema, and failing those, a column of any table. `*` is a wildcard."""
-    pattern = word.lower().replace('"', "").replace("[", "[[]")
+    pattern = word.lower().replace('"', "").replace("`", "").replace("[", "[[]")
     for starts in ((0, 1), (2,)):
         spellings = ((name, ".".join(name[start:]).lower()) for name in names for start in starts if start < len(name))
         if found := {name for name, spelling in spellings if fnmatchcase(spelling, pattern)}:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from adapters._database.connection.client import Database
-from adapters._database.privacy.column_types import POSTGRESQL_TYPES, SQLITE_TYPES, Types, types_by_table
+from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.masks import with_pseudonyms
-from adapters._database.privacy.screening import READABLE_TYPES, missing_names, unreviewed_secrets
+from adapters._database.privacy.screening import SecretColumns
 from adapters._database.settings import quoted
-from adapters._database.setup.reader_check import name_list
+from adapters._database.setup.notes import name_list
 from remit import Rejected
 
 _AGAIN: Final = "Run `remit wrap NAME --database URL` again"
@@ -20,16 +20,7 @@ async def privacy_warnings(client: Database) -> list[Rejected]:
     """Return the changes of the schema that the operator must review."""
     settings = client.settings
     async with client.reading() as session:
-        types = types_by_table((await session.run(SQLITE_TYPES if settings.is_sqlite else POSTGRESQL_TYPES)).rows)
-        new = unreviewed_secrets(settings, types)
-        if settings.is_sqlite:
-            relations = (await session.run("SELECT name FROM sqlite_master")).rows
-            missing = missing_names(settings, types, {name.lower() for (name,) in relations})
-        else:
-            readable = {row[:3] for row in (await session.run(READABLE_TYPES)).rows}
-            new = [name for name in new if name in readable]
-            existing = {".".join((*table, column)) for table in types for column in types[table]}
-            missing = [entry for entry in settings.mask if entry not in existing]
+        types, new, missing = await SecretColumns.of(settings.kind)().drift(session)
     warnings = []
     if new:
         problem = f"These look like secrets, so queries that use them are refused: {name_list(map('.'.join, new))}."

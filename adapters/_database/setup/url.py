@@ -1,140 +1,51 @@
-"""Reads a database's URL or path as people paste it. No error repeats a part that could be a password."""
+"""Tells from a pasted URL or path which kind of database it is. No error repeats a part that could be a password."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
-from pathlib import Path
-from typing import Final
-from urllib.parse import quote, unquote, urlencode
+from typing import Final, NamedTuple
 
-import psycopg
-from psycopg.conninfo import conninfo_to_dict
+from adapters._database.setup.plan import SetupError
 
-_EXAMPLE: Final = "Use postgresql://OWNER@HOST/DATABASE, or the path of a SQLite file."
+EXAMPLE: Final = "Use postgresql://OWNER@HOST/DATABASE, mysql://OWNER@HOST/DATABASE, or the path of a SQLite file."
+SCHEME: Final = re.compile(r"(?P<name>[a-zA-Z][a-zA-Z0-9]+)(\+\w+)?:(?P<rest>.*)", re.DOTALL)
+# Dashboards print these in place of the password: [YOUR-PASSWORD], {your_password}, <password> or asterisks.
+PASSWORD_PLACEHOLDER: Final = re.compile(r"[\[{<](your|db)?[-_ ]?password[\]}>]|\*{4,}", re.IGNORECASE)
+_SERVER_KINDS: Final = {
+    **dict.fromkeys(("postgres", "postgresql"), "postgresql"),
+    **dict.fromkeys(("mysql", "mysql2", "mysqli", "trilogy", "mariadb"), "mysql"),
+}
+_FILE_SCHEMES: Final = ("sqlite", "sqlite3", "file")
 _UNSUPPORTED: Final = {
-    "mysql": "MySQL",
-    "mysql2": "MySQL",
-    "mysqlx": "MySQL",
-    "mariadb": "MariaDB",
+    "mysqlx": "MySQL's X Protocol",
     "mssql": "SQL Server",
     "sqlserver": "SQL Server",
     "oracle": "Oracle",
     "mongodb": "MongoDB",
 }
-# The parameters of other drivers and of ORMs, with libpq's name for each, or None if libpq needs no such thing.
-_FOREIGN_PARAMETERS: Final = {
-    "schema": "search_path",
-    "currentSchema": "search_path",
-    "ApplicationName": "application_name",
-    "connectTimeout": "connect_timeout",
-    "channelBinding": "channel_binding",
-    **dict.fromkeys(("workaround", "uselibpqcompat", "statement_cache_size", "socket_timeout")),
-    **dict.fromkeys(("pgbouncer", "connection_limit", "pool_timeout", "pool", "supa", "prepareThreshold")),
-}
-# Other drivers' words for TLS, with libpq's mode for each.
-_SSL_MODES: Final = {
-    ("sslmode", "no-verify"): "require",
-    ("sslaccept", "accept_invalid_certs"): "require",
-    ("sslaccept", "strict"): "verify-full",
-}
-# Dashboards print these in place of the password: [YOUR-PASSWORD], {your_password}, <password> or asterisks.
-_PASSWORD_PLACEHOLDER: Final = re.compile(r"[\[{<](your|db)?[-_ ]?password[\]}>]|\*{4,}", re.IGNORECASE)
-_FILE_PARAMETERS: Final = ("sslrootcert", "sslcert", "sslkey", "sslcrl", "sslcrldir")
-_OWNER_PARAMETERS: Final = ("user", "password", "passfile", "sslpassword", "service", "search_path")
 
 
-class SetupError(Exception):
-    """Setup cannot go on. `fix` says what the operator can do."""
+class Target(NamedTuple):
+    """A kind of database, and its URL or path without the quotes or variable name that were pasted with it."""
 
-    def __init__(self, code: str, message: str, fix: str) -> None:
-        super().__init__(message)
-        self.code = code
-        self.message = message
-        self.fix = fix
+    kind: str
+    text: str
 
 
-def parse_target(text: str) -> Path | dict[str, str]:
-    """Return a SQLite file's absolute path, or libpq's parameters and an optional `search_path`."""
+def parse_target(text: str) -> Target:
+    """Read the value of --database. Raises SetupError."""
     text = re.sub(r"^(\w+_URL\w*=|psql\s+)?(['\"]?)(jdbc:)?(.*)\2$", r"\4", text.strip(), flags=re.DOTALL)
-    if text and os.path.isfile(os.path.expanduser(text)):
-        return _sqlite_path(text)
-    match = re.match(r"([a-zA-Z][a-zA-Z0-9]+)(\+\w+)?:(.*)", text, re.DOTALL)
-    scheme = match[1].lower() if match else ""
-    if match and scheme in ("postgres", "postgresql") and match[3].startswith("//"):
-        return _postgresql_parameters(match[3][2:])
-    if match and scheme in ("sqlite", "sqlite3", "file"):
-        rest = unquote(match[3].partition("?")[0]).removeprefix("//")
-        # SQLAlchemy reads sqlite:///data/shop.db as relative, and most other programs as absolute.
-        is_relative = match[3].startswith("///") and scheme != "file" and os.path.isfile(rest[1:])
-        return _sqlite_path(rest[1:] if is_relative else rest)
+    match = SCHEME.match(text)
+    scheme = match["name"].lower() if match else ""
+    is_path = re.fullmatch(r"[^:@=]+", text) or os.path.isfile(os.path.expanduser(text))
+    if is_path or scheme in _FILE_SCHEMES:
+        return Target("sqlite", text)
+    if match and scheme in _SERVER_KINDS and match["rest"].startswith("//"):
+        return Target(_SERVER_KINDS[scheme], text)
     if scheme in _UNSUPPORTED:
-        fix = "Use PostgreSQL or SQLite, or put that database's MCP server behind Remit: `remit wrap NAME -- COMMAND`."
+        fix = f"{EXAMPLE} Or put that database's MCP server behind Remit: `remit wrap NAME -- COMMAND`."
         raise SetupError("unsupported_database", f"{_UNSUPPORTED[scheme]} is not supported.", fix)
     if re.match(r"\w+\s*=", text):
-        return _checked(text, {})
-    if not text or re.search(r"[:@=]", text):
-        raise SetupError("invalid_url", "--database is neither a PostgreSQL URL nor an existing file.", _EXAMPLE)
-    return _sqlite_path(text)
-
-
-def stored_url(parameters: Mapping[str, str]) -> str:
-    """Return the URL without the owner's login."""
-    kept = {key: value for key, value in parameters.items() if key not in _OWNER_PARAMETERS}
-    database = quote(kept.pop("dbname", ""), safe="")
-    address = ""
-    if re.fullmatch(r"[\w.-]+", kept.get("host", ""), re.ASCII):
-        address = kept.pop("host") + (f":{kept.pop('port')}" if kept.get("port", "").isdigit() else "")
-    query = urlencode(kept, quote_via=quote, safe="/,")
-    return f"postgresql://{address}/{database}" + (f"?{query}" if query else "")
-
-
-def _sqlite_path(text: str) -> Path:
-    path = Path(os.path.abspath(os.path.expanduser(text)))
-    if not os.path.isfile(path):
-        raise SetupError("database_missing", f"There is no SQLite file at {path}.", _EXAMPLE)
-    return path
-
-
-def _postgresql_parameters(rest: str) -> dict[str, str]:
-    """libpq ends the login at the first @ or /, so it would take most of an unescaped password for the host."""
-    address, *query = re.split(r"\?(?=\w+=)", rest, maxsplit=1)
-    login, _, location = address.rpartition("@")
-    user, _, password = login.partition(":")
-    given = {"user": unquote(user), "password": unquote(password)}
-    for pair in filter(None, "".join(query).split("&")):
-        key, _, value = map(unquote, pair.partition("="))
-        if key in ("socketFactory", "cloudSqlInstance"):
-            problem = "This URL is for Cloud SQL's Java connector."
-            raise SetupError("invalid_url", problem, "Start the Cloud SQL Auth Proxy, and use its local address.")
-        if (key, value) in _SSL_MODES:
-            given["sslmode"] = _SSL_MODES[key, value]
-        elif key == "unix_sock":  # Cloud SQL's examples name the socket's file, and libpq takes its folder
-            given["host"] = value.partition("/.s.PGSQL.")[0]
-        elif key == "ssl":
-            given.setdefault("sslmode", "prefer" if value.lower() in ("false", "0") else "require")
-        elif name := _FOREIGN_PARAMETERS.get(key, key):
-            given[name] = value
-    known = {option.keyword.decode() for option in psycopg.pq.Conninfo.get_defaults()} | {"search_path"}
-    if (unknown := sorted(given.keys() - known)) and "@" not in "".join(query):
-        raise SetupError("invalid_url", f'PostgreSQL has no connection parameter "{unknown[0]}".', "Remove it.")
-    return _checked("invalid" if unknown else f"postgresql://{location}", given)
-
-
-def _checked(conninfo: str, given: Mapping[str, str]) -> dict[str, str]:
-    fix = f"{_EXAMPLE} Leave the password out, and type it at the prompt or set PGPASSWORD."
-    invalid = SetupError("invalid_url", "The PostgreSQL URL is not valid.", fix)
-    try:
-        parameters = {key: str(value) for key, value in conninfo_to_dict(conninfo).items()}
-    except (psycopg.Error, UnicodeError):
-        raise invalid from None
-    parameters |= {key: value for key, value in given.items() if value}
-    if _PASSWORD_PLACEHOLDER.fullmatch(parameters.get("password", "")):
-        del parameters["password"]
-    if not re.fullmatch(r"[0-9,]*", parameters.get("port", "")):
-        raise invalid
-    for key in _FILE_PARAMETERS:
-        if parameters.get(key, "system") != "system":
-            parameters[key] = os.path.abspath(os.path.expanduser(parameters[key]))
-    return parameters
+        return Target("postgresql", text)
+    raise SetupError("invalid_url", "--database is neither a database's URL nor an existing file.", EXAMPLE)

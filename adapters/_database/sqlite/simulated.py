@@ -15,8 +15,8 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.errors import driver_errors, translate
 from adapters._database.connection.session import Session
 from adapters._database.settings import Settings
-from adapters._database.setup.scripts import marker_statements
 from adapters._database.sqlite.session import SqliteSession
+from adapters._database.sqlite.setup.preparation import MARKER_STATEMENTS
 
 SETTINGS: Final = Settings(path="/simulation.db")
 """The path is never opened."""
@@ -28,7 +28,7 @@ class MemoryFile:
 
     def __init__(self, schema: str) -> None:
         with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
-            connection.executescript(";".join(("PRAGMA page_size = 1024", schema, *marker_statements(SETTINGS))))
+            connection.executescript(";".join(("PRAGMA page_size = 1024", schema, *MARKER_STATEMENTS)))
             self.content = connection.serialize()
 
     @contextmanager

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from adapters._database.settings import POLICY_SETTING, Settings, quoted
-from adapters._database.setup.reader_check import name_list
-from adapters._database.setup.url import SetupError
+from adapters._database.setup.notes import name_list
+from adapters._database.setup.plan import SetupError
 
 # $1 is the reader, which may not exist yet, and $2 is the name of Remit's policies.
 SECURED_TABLES: Final = """

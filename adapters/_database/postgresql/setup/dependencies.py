@@ -9,7 +9,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final, Literal
 
-from adapters._database.setup.survey import USER_SCHEMAS
+from adapters._database.postgresql.column_types import USER_SCHEMAS
 
 Purpose = Literal["type", "expression", "read_policy", "write_policy", "trigger", "child"]
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from adapters._database.setup.reader_check import name_list
-from adapters._database.setup.survey import USER_SCHEMAS
+from adapters._database.postgresql.column_types import USER_SCHEMAS
+from adapters._database.setup.notes import name_list
 
 _CREDENTIAL: Final = (
     r"bearer\s+[\w.~+/-]{8,}|\meyJ[\w-]{8,}\.[\w-]{8,}|\m(sb_secret|sk_live|whsec)_\w|://[^\s/:@'']+:[^\s/@''%]+@"

@@ -42,8 +42,6 @@ _BACK: Final = "ROLLBACK TO SAVEPOINT remit_read"
 
 async def row_security_notes(session: Session) -> list[str]:
     """Name the tables that the transaction has read, and of which policies may hide rows from the reader."""
-    if session.settings.is_sqlite:
-        return []
     tables = ", ".join(name for (name,) in (await session.run(_NARROWED)).rows)
     if not tables:
         return []
@@ -59,9 +57,6 @@ async def naming_failed_policies(session: Session, sql: str) -> AsyncIterator[No
 
     The transaction stays usable after an error.
     """
-    if session.settings.is_sqlite:
-        yield
-        return
     await session.run("SAVEPOINT remit_read")
     try:
         yield
@@ -74,7 +69,7 @@ async def naming_failed_policies(session: Session, sql: str) -> AsyncIterator[No
 
 
 async def _require_working_policies(session: Session, sql: str, error: Rejected) -> None:
-    names = sorted(tokenize(sql, is_sqlite=False).names)
+    names = sorted(tokenize(sql, "postgresql").names)
     for relation, table, policies in (await session.run(_SUSPECTS, [json.dumps(names)])).rows:
         if policies and await _error_of(session, f"SELECT FROM {relation} LIMIT 1") == error.message:
             raise Rejected(

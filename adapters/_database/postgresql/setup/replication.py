@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from adapters._database.postgresql.setup import scripts
 from adapters._database.settings import Settings, quoted
-from adapters._database.setup import scripts
-from adapters._database.setup.reader_check import name_list
+from adapters._database.setup.notes import name_list
 
 PUBLICATIONS: Final = "SELECT pubname::text FROM pg_publication WHERE puballtables ORDER BY 1"
 

@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
+from adapters._database.postgresql.setup.code import Reference, derived_table_names, identifiers, references
+from adapters._database.postgresql.setup.dependencies import Dependencies, Item, Link
 from adapters._database.settings import Settings, quoted
-from adapters._database.setup.code import Reference, derived_table_names, identifiers, references
-from adapters._database.setup.dependencies import Dependencies, Item, Link
-from adapters._database.setup.reader_check import name_list
+from adapters._database.setup.notes import name_list
 
 _WRITES: Final = ("INSERT", "UPDATE", "DELETE")
 _PRIVILEGE_TO_USE: Final = {"TABLE": "SELECT", "SEQUENCE": "USAGE", "ROUTINE": "EXECUTE"}

@@ -5,21 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import groupby
 
-from adapters._database.privacy.masks import mask_removal
+from adapters._database.postgresql.setup.masks import mask_removal
 from adapters._database.settings import MARKER_TABLE, Settings, literal, quoted
+from adapters._database.setup.logins import has_own_logins
 from adapters._database.setup.survey import Relation
 
+_MARKER_COLUMNS = (
+    "key text PRIMARY KEY, written_at timestamptz NOT NULL DEFAULT now(), "
+    "summary text NOT NULL DEFAULT '', payload bytea"
+)
 _WRITES = "SELECT, INSERT, UPDATE, DELETE"
-
-
-def own_logins(marker_schema: str) -> tuple[str, str]:
-    """Return the names of the reader and the writer that setup creates."""
-    return f"{marker_schema}_reader", f"{marker_schema}_writer"
-
-
-def has_own_logins(settings: Settings) -> bool:
-    """Return whether setup made the logins. It never changes the rights of other logins on the user's tables."""
-    return (settings.reader, settings.writer) == own_logins(settings.marker_schema)
 
 
 def login_statement(login: str, verifier: str, *, exists: bool = False) -> str:
@@ -29,20 +24,12 @@ def login_statement(login: str, verifier: str, *, exists: bool = False) -> str:
 
 def marker_statements(settings: Settings) -> list[str]:
     """Create the table in which each write records that it committed."""
-    time = "text NOT NULL DEFAULT CURRENT_TIMESTAMP" if settings.is_sqlite else "timestamptz NOT NULL DEFAULT now()"
-    payload = "blob" if settings.is_sqlite else "bytea"
-    columns = f"key text PRIMARY KEY, written_at {time}, summary text NOT NULL DEFAULT '', payload {payload}"
-    table = quoted(MARKER_TABLE) if settings.is_sqlite else settings.marker
-    statements = [
-        f"CREATE TABLE IF NOT EXISTS {table} ({columns})",
-        f"CREATE INDEX IF NOT EXISTS {MARKER_TABLE}_expiry ON {table} (written_at) WHERE payload IS NOT NULL",
-    ]
-    if settings.is_sqlite:
-        return statements
+    table = settings.marker
     schema = quoted(settings.marker_schema)
     return [
         f"CREATE SCHEMA IF NOT EXISTS {schema}",
-        *statements,
+        f"CREATE TABLE IF NOT EXISTS {table} ({_MARKER_COLUMNS})",
+        f"CREATE INDEX IF NOT EXISTS {MARKER_TABLE}_expiry ON {table} (written_at) WHERE payload IS NOT NULL",
         f"REVOKE ALL ON {table} FROM PUBLIC, {quoted(settings.reader)}",  # default privileges may have granted it
         f"GRANT USAGE ON SCHEMA {schema} TO {quoted(settings.writer)}",
         f"GRANT SELECT, INSERT, UPDATE ON {table} TO {quoted(settings.writer)}",
@@ -52,7 +39,7 @@ def marker_statements(settings: Settings) -> list[str]:
 def grant_statements(settings: Settings, relations: Sequence[Relation]) -> list[str]:
     """Give the logins their rights on the user's tables. Running it again applies a changed `leave_out`.
 
-    The writer can read left-out columns, because an undo must restore whole rows. `setup_needs` adds what triggers
+    The writer can read left-out columns, because an undo must restore whole rows. `needs` adds what triggers
     need, such as a left-out audit log.
     """
     statements = []
@@ -110,8 +97,6 @@ def _column_grants(settings: Settings, table: Relation) -> list[str]:
 def removal_statements(settings: Settings) -> list[str]:
     """Remove everything that setup created."""
     statements = [*mask_removal(settings), f"DROP TABLE IF EXISTS {settings.marker}"]
-    if settings.is_sqlite:
-        return statements
     statements.append(f"DROP SCHEMA IF EXISTS {quoted(settings.marker_schema)}")
     if has_own_logins(settings):
         logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"

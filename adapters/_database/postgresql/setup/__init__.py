@@ -1,0 +1,1 @@
+"""Prepares and checks a PostgreSQL database: logins, grants, row security and replication."""

@@ -1,0 +1,253 @@
+"""Prepares a database for Remit with its owner's login: plans the SQL, runs it, and takes it back after a failure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from functools import partial
+from typing import Any, Final
+
+import psycopg
+
+from adapters._database.postgresql.session import CONNECTION_DEFAULTS
+from adapters._database.postgresql.setup import logins, scripts
+from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
+from adapters._database.postgresql.setup.exposure import EXPOSURES, exposure_warnings
+from adapters._database.postgresql.setup.masks import mask_statements
+from adapters._database.postgresql.setup.needs import Needs
+from adapters._database.postgresql.setup.reader_rights import READER_RIGHTS
+from adapters._database.postgresql.setup.replication import PUBLICATIONS, how_to_confirm, replication_warning
+from adapters._database.postgresql.setup.row_security import SECURED_TABLES, RowSecurity, with_row_choices
+from adapters._database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
+from adapters._database.postgresql.setup.url import connection_parameters, stored_url
+from adapters._database.settings import MARKER_TABLE, Settings
+from adapters._database.setup.leave_out import (
+    refuse_journal,
+    shown_tables,
+    usable_tables,
+    with_leave_out,
+)
+from adapters._database.setup.logins import has_own_logins, login_settings
+from adapters._database.setup.notes import describe_leave_out, describe_tables, name_list, privacy_notes
+from adapters._database.setup.plan import (
+    ASK_ADMINISTRATOR,
+    LOCK_TIMEOUT_S,
+    Plan,
+    Request,
+    Setup,
+    SetupError,
+    other_database,
+)
+from adapters._database.setup.reader_check import reader_problem
+from adapters._database.setup.survey import Relation
+
+_RESOLVED_PARAMETERS: Final = ("host", "port", "dbname", "sslmode", "sslrootcert", "channel_binding")
+_POLICY_LOCK_TIMEOUT_S: Final = 1
+"""A change of policy waits for an exclusive lock, and the application's queries wait behind it."""
+_FIXES: Final = {
+    "42501": ASK_ADMINISTRATOR,
+    "55P03": "A table is in use by a long transaction. Try again later.",
+    "25006": "Use the URL of the primary server.",
+}
+
+
+class PostgresqlSetup(Setup):
+    """Setup in one transaction."""
+
+    @contextmanager
+    def planned(self, target: str, request: Request) -> Iterator[Plan]:
+        """Connect as the owner and yield the plan. Raises SetupError."""
+        parameters = connection_parameters(target)
+        try:
+            with closing(_connect_as_owner(parameters, request)) as owner:
+                yield _plan(owner, parameters, request)
+        except psycopg.Error as error:
+            fix = f"Nothing was changed. {_FIXES.get(error.sqlstate or '', '')}".strip()
+            raise SetupError("setup_failed", f"PostgreSQL refused the setup: {logins.reason(error)}.", fix) from None
+
+    def removal_statements(self, settings: Settings) -> list[str]:
+        """Drop the marker's schema, the policies and Remit's own logins."""
+        return scripts.removal_statements(settings)
+
+
+def _connect_as_owner(target: Mapping[str, str], request: Request) -> psycopg.Connection[Any]:
+    """libpq itself looks for a password in PGPASSWORD and ~/.pgpass."""
+    parameters: dict[str, Any] = {**CONNECTION_DEFAULTS, **target, "client_encoding": "UTF8"}
+    parameters.pop("search_path", None)
+    try:
+        return psycopg.connect(autocommit=True, prepare_threshold=None, **parameters)
+    except psycopg.Error as error:
+        needs_password = "no password supplied" in str(error)
+        if needs_password and (password := request.ask_password(target.get("user", "the owner"))):
+            return _connect_as_owner({**target, "password": password}, request)
+        fix = "Set PGPASSWORD." if needs_password else "Check the URL and the password."
+        raise SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {logins.reason(error)}.", fix) from None
+
+
+def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Plan:
+    relations = postgresql_relations(owner, is_administrator=request.is_for_administrator or bool(request.logins))
+    settings = _settings(owner, target, request)
+    has_marker = any((each.schema, each.name) == (settings.marker_schema, MARKER_TABLE) for each in relations)
+    if request.saved and request.saved.url != settings.url and not has_marker:
+        raise other_database(request.saved)
+    flow = postgresql_data_flow(owner)
+    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
+    settings = with_row_choices(settings, request.all_rows, request.policy_settings)
+    publications = tuple(name for (name,) in owner.execute(PUBLICATIONS))
+    if request.are_subscribers_ready:
+        settings = settings.model_copy(update={"confirmed_publications": publications})
+    is_own = has_own_logins(settings)
+    refuse_journal(settings, relations)
+    login_sql, login_notes = _planned_logins(owner, settings, request)
+    statements = []
+    offered = relations
+    if not is_own:
+        logins.check_logins(settings)
+        readable = _check_reader(owner, settings, relations)
+        offered = [each for each in relations if (each.schema, each.name) in readable]
+    _require_tables(owner, settings, relations, offered)
+    if not has_marker or login_sql:
+        statements += scripts.marker_statements(settings)
+    if is_own:
+        statements += scripts.grant_statements(settings, relations)
+    grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
+    statements += [*grants, *policies, *mask_statements(settings, request.saved, flow.types)]
+    notes = describe_tables(settings, offered) + describe_leave_out(settings, relations)
+    usable = usable_tables(settings, offered)
+    notes += privacy_notes(settings, {name: flow.types[name] for name in flow.types if name in usable})
+    notes += access_notes + login_notes
+    return Plan(
+        settings,
+        [*login_sql, *statements],
+        notes,
+        run=partial(_run, owner, settings, relations, login_sql, statements, changes_policies=bool(policies)),
+        take_back=partial(_take_back, owner, settings),
+        revised=partial(_plan, owner, target),
+        creates_marker=not has_marker,
+        offers_row_choice=offers_row_choice,
+        replication_warning=replication_warning(settings, publications),
+        replication_fix=how_to_confirm(settings),
+    )
+
+
+def _run(
+    owner: psycopg.Connection[Any],
+    settings: Settings,
+    relations: Sequence[Relation],
+    login_sql: Sequence[str],
+    statements: Sequence[str],
+    *,
+    changes_policies: bool,
+) -> None:
+    """Run the plan in one transaction, and again with plain passwords if the server refuses their hashes."""
+    timeout_s = _POLICY_LOCK_TIMEOUT_S if changes_policies else LOCK_TIMEOUT_S
+
+    def commit(first: Sequence[str]) -> None:
+        with owner.transaction():
+            owner.execute("; ".join([f"SET LOCAL lock_timeout = '{timeout_s}s'", *first, *statements]).encode())
+            _check_reader(owner, settings, relations)
+
+    try:
+        commit(login_sql)
+    except psycopg.Error as error:
+        if not logins.refuses_hashed_password(error):
+            raise
+        logins.require_tls(owner)
+        commit(logins.login_statements(owner, settings, is_hashed=False))
+    logins.check_logins(settings)
+
+
+def _take_back(owner: psycopg.Connection[Any], settings: Settings) -> None:
+    removal = "; ".join(scripts.removal_statements(settings))
+    try:
+        if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
+            owner.execute(removal.encode())
+    except psycopg.Error as error:
+        problem = f"Setup failed, and its logins and marker table may remain: {logins.reason(error)}."
+        raise SetupError("setup_unfinished", problem, f"To remove them, run: {removal};") from None
+
+
+def _planned_logins(
+    owner: psycopg.Connection[Any], settings: Settings, request: Request
+) -> tuple[list[str], list[str]]:
+    """Return the statements that create Remit's own logins, and notes on them."""
+    if not has_own_logins(settings):
+        return [], []
+    is_plain = request.is_for_administrator and logins.needs_plain_passwords(owner)
+    statements = logins.login_statements(owner, settings, is_hashed=not is_plain)
+    if statements and not request.is_for_administrator:
+        logins.require_createrole(owner)
+    if statements and is_plain:
+        return statements, ["Neon accepts no hashed passwords, so this SQL contains the passwords. Keep it secret."]
+    return statements, []
+
+
+def _planned_access(
+    owner: psycopg.Connection[Any], settings: Settings, offered: Sequence[Relation], request: Request
+) -> tuple[list[str], list[str], list[str], bool]:
+    """Return the grants beyond the tables, the policies, notes on both, and whether row security needs a choice."""
+    tables = usable_tables(settings, offered)
+    is_administrator = request.is_for_administrator
+    with psycopg.RawCursor(owner) as cursor:
+        ((dependencies,),) = cursor.execute(DEPENDENCIES, [settings.reader, settings.writer]).fetchall()
+        ((secured,),) = cursor.execute(SECURED_TABLES, [settings.reader, settings.marker_schema]).fetchall()
+        exposures = cursor.execute(EXPOSURES, [settings.reader]).fetchall()
+    is_own = has_own_logins(settings)
+    needs = Needs(Dependencies(dependencies), settings, tables, is_granting=is_own, is_administrator=is_administrator)
+    rows = RowSecurity(secured, settings, tables, needs.trigger_tables(), is_administrator=is_administrator)
+    notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas())
+    if functions := needs.reader_definers():
+        notes.append(
+            f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
+            "Revoke EXECUTE on any that returns secrets or acts outside the database."
+        )
+    return needs.grant_statements(), rows.statements(), notes + rows.notes(), rows.has_offer
+
+
+def _settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Settings:
+    """Workers have neither the operator's PG* variables nor the owner's search path, so both are saved."""
+    resolved = {"host": owner.info.host, "dbname": owner.info.dbname} | owner.info.get_parameters()
+    url = stored_url({key: resolved[key] for key in _RESOLVED_PARAMETERS if key in resolved} | dict(target))
+    saved = request.saved
+    search_path = [name.strip() for name in target.get("search_path", "").split(",") if name.strip()]
+    search_path = search_path or list(saved.search_path if saved else ())
+    values = {
+        "url": url,
+        "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
+        **login_settings(request, logins.login_suffix(owner)),
+    }
+    return Settings(**(dict(saved) if saved else {}) | values)
+
+
+def _check_reader(
+    owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation]
+) -> set[tuple[str, str]]:
+    """Return the tables that the reader can read. Raises SetupError if it has too many rights."""
+    with psycopg.RawCursor(owner) as cursor:
+        rights = cursor.execute(READER_RIGHTS, [settings.reader]).fetchall()
+    if (problem := reader_problem(settings, rights)) is None:
+        return {(schema, table) for _, schema, table, _ in rights}
+    if has_own_logins(settings):
+        surplus = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == "reader_can_write" else "SELECT"
+        fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {surplus} ON table FROM PUBLIC;"
+    else:
+        grants = scripts.reader_grants(settings.model_copy(update={"reader": "new_reader"}), relations)
+        fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
+        fix += " ".join(f"{statement};" for statement in grants)
+    raise SetupError(problem.code, f"{problem.message} Nothing was changed.", fix)
+
+
+def _require_tables(
+    owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation], offered: Sequence[Relation]
+) -> None:
+    """Raise SetupError with the missing grants if there are tables, but agents would get none of them."""
+    shown = shown_tables(settings, relations)
+    if not shown or usable_tables(settings, offered):
+        return
+    if has_own_logins(settings):
+        membership = logins.membership_advice(owner, [each.label for each in shown])
+        problem = "This login cannot grant rights on any table."
+        raise SetupError("no_tables", problem, f"{ASK_ADMINISTRATOR} {membership}".strip())
+    grants = " ".join(f"{statement};" for statement in scripts.grant_statements(settings, relations))
+    problem = f'"{settings.reader}" cannot read any table, and Remit does not change the rights of existing logins.'
+    raise SetupError("no_tables", problem, f"As the tables' owner, run: {grants}")

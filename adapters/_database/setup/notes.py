@@ -1,0 +1,79 @@
+"""What setup says about the tables that agents get, what is left out, masks and personal data."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from adapters._database.privacy.column_types import Types
+from adapters._database.privacy.secret_names import looks_personal, words
+from adapters._database.settings import MARKER_TABLE, Settings
+from adapters._database.setup.leave_out import all_names, shown_tables
+from adapters._database.setup.plan import SetupError
+from adapters._database.setup.survey import Relation
+
+_NAMES_MAX: Final = 8
+_SETTINGS_TABLE: Final = re.compile(r"(^|_)(settings?|config(uration)?s?|options|store(_rows)?|(user|site)meta)$")
+_VALUE_COLUMNS: Final = ("value", "option_value", "meta_value")
+
+
+def privacy_notes(settings: Settings, types: Types) -> list[str]:
+    """Name the masks, and the readable columns that the operator should think about."""
+    start = 0 if settings.location.has_schemas else 1
+    readable = [
+        ((*table, column), type_name)
+        for table in sorted(types)
+        for column, type_name in types[table].items()
+        if table[1] != MARKER_TABLE and not settings.hides(*table, column)
+    ]
+    notes = []
+    if masked := name_list(entry.split(".", start)[-1] for entry in settings.mask):
+        notes.append(
+            f"Masked: {masked}. Agents read a pseudonym, and approvers see the value. A mask does not hide which rows "
+            "have equal values, or copies of a value in other columns."
+        )
+    if personal := [".".join(name[start:]) for name, type_name in readable if looks_personal(name[2], type_name)]:
+        notes.append(
+            f"These look like personal data, and agents can read them: {name_list(personal)}. To give agents a "
+            "pseudonym instead, add --mask TABLE.COLUMN, or --mask COLUMN for every table."
+        )
+    stores = (
+        name for name, _ in readable if name[2].lower() in _VALUE_COLUMNS and _SETTINGS_TABLE.search(words(name[1]))
+    )
+    if listed := name_list(".".join(name[start:]) for name in stores):
+        notes.append(f"Remit cannot tell whether the settings in {listed} include secrets. If so, use --leave-out.")
+    return notes
+
+
+def describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Say what agents get. Raises SetupError if that is nothing."""
+    shown = shown_tables(settings, relations)
+    usable = [each for each in shown if each.is_grantable]
+    if not usable:
+        raise SetupError("no_tables", "There are no tables for agents to use.", "Check the database and the grants.")
+    notes = [f"Agents can read {len(usable)} table{'s' * (len(usable) != 1)} without approval. Changes need approval."]
+    if others := [each.label for each in shown if not each.is_grantable]:
+        notes.append(f"This login cannot grant rights on {name_list(others)}. To add those, use --print-sql.")
+    return notes
+
+
+def describe_leave_out(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Name what is left out, and what was left out but no longer exists."""
+    names = all_names(relations)
+    known = {".".join(name).lower() for name in names}
+    outermost = (name for name in names if settings.hides(*name) and (len(name) == 1 or not settings.hides(*name[:-1])))
+    outermost = (name for name in outermost if ".".join(name) not in settings.mask)
+    notes = []
+    if hidden := name_list(settings.location.label(".".join(name)) for name in outermost):
+        notes.append(f"Left out: {hidden}. To change that, use --leave-out NAME or --include NAME.")
+    if gone := name_list(entry for entry in settings.leave_out if entry.lower() not in known):
+        notes.append(f"No longer found: {gone}. If that was renamed, agents can read it unless you add --leave-out.")
+    return notes
+
+
+def name_list(names: Iterable[str]) -> str:
+    """Join the first few names, and count the rest."""
+    listed = list(names)
+    more = f" and {len(listed) - _NAMES_MAX} more" if len(listed) > _NAMES_MAX else ""
+    return ", ".join(listed[:_NAMES_MAX]) + more

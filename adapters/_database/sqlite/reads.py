@@ -1,0 +1,69 @@
+"""Reads from a file that is open read-only, under an authorizer."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncGenerator
+
+from adapters._database.connection.session import Row, Session
+from adapters._database.privacy.screening import require_screened
+from adapters._database.reads.diagnostics import Explain, checked_explain, split_explain
+from adapters._database.reads.reader import Reader
+from adapters._database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
+from adapters._database.sqlite.session import SqliteSession
+from adapters._database.statement.text import tokenize
+from remit import Rejected
+
+
+class SqliteReader(Reader):
+    """An agent's reads on SQLite."""
+
+    def parse_explain(self, sql: str) -> Explain | None:
+        """Return None for other statements. Every EXPLAIN gives the query plan."""
+        if (parts := split_explain(sql)) is None:
+            return None
+        options, statement = parts
+        if options:
+            raise Rejected("invalid_sql", "SQLite's EXPLAIN has no options and no ANALYZE. Use EXPLAIN QUERY PLAN.")
+        return checked_explain("EXPLAIN QUERY PLAN", tokenize(statement, "sqlite"), runs_statement=False)
+
+    async def show(self, sql: str) -> Result:
+        """Refuse the statement."""
+        raise Rejected("invalid_sql", "SQLite has no SHOW. The schema tool lists the tables and their columns.")
+
+    async def explain_write(self, explain: Explain) -> Result:
+        """Plan a write as the reader, which can compile it."""
+        async with self.database.reading() as session:
+            return await self.query(session, explain.statement, explain)
+
+    async def query(self, session: Session, sql: str, explain: Explain | None, *, is_masked: bool = False) -> Result:
+        """Run or explain a query."""
+        if not is_masked:  # the first attempt was screened, and screening would replace the masks' authorizer
+            await require_screened(session, sql)
+        return await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
+
+
+async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
+    """Yield the column names and then the rows. Values are cut as they are read, so a batch of rows stays small."""
+    assert isinstance(session, SqliteSession)
+    session.driver.row_factory = _row  # type: ignore[assignment]  # sqlite3 takes any callable
+    with session.translating(sql):
+        cursor = await session.cursor(sql)
+        if not cursor.description:
+            raise Rejected("invalid_sql", "The statement returns no columns.")
+        yield tuple(column[0] for column in cursor.description)
+        async for row in cursor:
+            yield tuple(row)
+
+
+def _row(cursor: object, row: Row) -> Row:
+    return tuple(map(_text, row))
+
+
+def _text(value: object) -> str | None:
+    """Numbers are text too, because many JSON parsers round large integers."""
+    if isinstance(value, bytes):
+        return binary_text(value)
+    if isinstance(value, float) and math.isinf(value):
+        return "9e999" if value > 0 else "-9e999"
+    return None if value is None else str(value)[: VALUE_CHARS_MAX + 1]

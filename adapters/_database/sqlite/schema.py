@@ -1,0 +1,39 @@
+"""Describes tables for the schema tool."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from adapters._database.connection.session import Session
+from adapters._database.reads.schema import Schema, with_masks
+from adapters._database.settings import SQLITE_SCHEMA
+from adapters._database.sqlite.column_types import SQLITE_TABLES
+
+_DETAILS: Final = "SELECT type, name, sql FROM sqlite_master WHERE tbl_name = ?1 COLLATE NOCASE AND sql NOT NULL"
+
+
+class SqliteSchema(Schema):
+    """The tables that are not left out."""
+
+    async def names(self, session: Session) -> dict[str, str]:
+        """Return the names that agents use, by the key that the catalog uses."""
+        rows = (await session.run(SQLITE_TABLES)).rows
+        return {name: name for name, _ in rows if not session.settings.hides(SQLITE_SCHEMA, name)}
+
+    async def details(self, session: Session, chosen: dict[str, str]) -> list[dict[str, Any]]:
+        """SQLite keeps a table's keys and comments only in its CREATE statement."""
+        tables = []
+        for name in chosen:
+            parts = (await session.run(_DETAILS, [name])).rows
+            prefix = f"{SQLITE_SCHEMA}.{name}.".lower()
+            table = {
+                "name": name,
+                "definition": next(str(sql) for kind, _, sql in parts if kind in ("table", "view")),
+                "left_out": [
+                    entry[len(prefix) :] for entry in session.settings.leave_out if entry.lower().startswith(prefix)
+                ],
+                "unique_indexes": [str(sql) for _, _, sql in parts if str(sql).startswith("CREATE UNIQUE")],
+                "triggers": [trigger for kind, trigger, _ in parts if kind == "trigger"],
+            }
+            tables.append(with_masks(session.settings, (SQLITE_SCHEMA, name), table))
+        return tables

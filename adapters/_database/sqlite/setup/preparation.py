@@ -1,0 +1,96 @@
+"""Adds the marker table to a SQLite file."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote
+
+from adapters._database.privacy.masks import KEY_ROW
+from adapters._database.settings import MARKER_TABLE, Settings, literal
+from adapters._database.setup.leave_out import refuse_journal, with_leave_out, without_missing_names
+from adapters._database.setup.notes import describe_leave_out, describe_tables, privacy_notes
+from adapters._database.setup.plan import LOCK_TIMEOUT_S, Plan, Request, Setup, SetupError, other_database
+from adapters._database.setup.url import EXAMPLE, SCHEME
+from adapters._database.sqlite.setup.survey import sqlite_data_flow, sqlite_relations
+
+MARKER_STATEMENTS: Final = (
+    f'CREATE TABLE IF NOT EXISTS "{MARKER_TABLE}" (key text PRIMARY KEY, '
+    "written_at text NOT NULL DEFAULT CURRENT_TIMESTAMP, summary text NOT NULL DEFAULT '', payload blob)",
+    f'CREATE INDEX IF NOT EXISTS {MARKER_TABLE}_expiry ON "{MARKER_TABLE}" (written_at) WHERE payload IS NOT NULL',
+)
+
+
+class SqliteSetup(Setup):
+    """Setup without logins."""
+
+    @contextmanager
+    def planned(self, target: str, request: Request) -> Iterator[Plan]:
+        """Open the file and yield the plan. Raises SetupError."""
+        path = database_path(target)
+        try:
+            with closing(sqlite3.connect(f"{path.as_uri()}?mode=rw", uri=True, timeout=LOCK_TIMEOUT_S)) as file:
+                yield _plan(file, path, request)
+        except sqlite3.Error as error:
+            fix = "It must be a SQLite database that this user can write. Nothing was changed."
+            raise SetupError("setup_failed", f"Cannot use {path}: {error}.", fix) from None
+
+    def removal_statements(self, settings: Settings) -> list[str]:
+        """Drop the marker table."""
+        return [f"DROP TABLE IF EXISTS {settings.marker}"]
+
+
+def database_path(text: str) -> Path:
+    """Return the absolute path of the file that a path or URL names. Raises SetupError if it is missing."""
+    match = SCHEME.match(text)
+    if match and not os.path.isfile(os.path.expanduser(text)):
+        text = unquote(match["rest"].partition("?")[0]).removeprefix("//")
+        # SQLAlchemy reads sqlite:///data/shop.db as relative, and most other programs as absolute.
+        if match["rest"].startswith("///") and match["name"].lower() != "file" and os.path.isfile(text[1:]):
+            text = text[1:]
+    path = Path(os.path.abspath(os.path.expanduser(text)))
+    if not os.path.isfile(path):
+        raise SetupError("database_missing", f"There is no SQLite file at {path}.", EXAMPLE)
+    return path
+
+
+def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
+    if request.logins:
+        raise SetupError("usage", "SQLite has no logins.", "Remove --reader and --writer.")
+    if request.all_rows or request.policy_settings or request.are_subscribers_ready:
+        fix = "Remove --all-rows, --setting and --subscribers-have."
+        raise SetupError("usage", "SQLite has neither row security nor replication.", fix)
+    relations = sqlite_relations(file)
+    has_marker = any(each.name == MARKER_TABLE for each in relations)
+    if request.saved and request.saved.path != str(path) and not has_marker:
+        raise other_database(request.saved)
+    settings = (request.saved or Settings(path=str(path))).model_copy(update={"path": str(path)})
+    flow = sqlite_data_flow(file)
+    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
+    refuse_journal(settings, relations)
+    notes = describe_tables(settings, relations) + describe_leave_out(settings, relations)
+    notes += privacy_notes(settings, flow.types)
+    settings = without_missing_names(settings, relations)
+    if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):
+        raise sqlite3.OperationalError("the file or its folder is read-only")
+    notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
+    statements = [] if has_marker else list(MARKER_STATEMENTS)
+    if settings.mask:
+        key = f"{literal(KEY_ROW)}, hex(randomblob(32))"
+        statements.append(f"INSERT INTO {settings.marker} (key, summary) VALUES ({key}) ON CONFLICT DO NOTHING")
+
+    def run_all(script: Sequence[str]) -> None:
+        if statements:
+            file.executescript(";".join(["BEGIN IMMEDIATE", *script, "COMMIT"]))
+
+    removal = SqliteSetup().removal_statements(settings)
+    revised = partial(_plan, file, path)
+    run = partial(run_all, statements)
+    return Plan(settings, statements, notes, run, partial(run_all, removal), revised, creates_marker=not has_marker)
