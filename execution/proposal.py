@@ -80,6 +80,7 @@ class Proposer:
     schedule_until_s: the latest time for which an approval may authorize a schedule beyond the grant.
     key_set: the digest of the public keys that verified the token.
     reads: the resources that the token may read.
+    person: on a shared server, the person whose agent this is. Admission sets it.
     """
 
     principal: str
@@ -101,6 +102,7 @@ class Proposer:
     four_eyes: bool = True
     key_set: str = ""
     reads: tuple[str, ...] = ()
+    person: str = ""
 
     @property
     def actor(self) -> str:
@@ -372,6 +374,7 @@ class CommandView:
     next_version: the version for the next proposal, once this command has ended or has problems.
     content: the state of the article, across all its commands.
     principal: the proposal's owner. proposed_by also names an operator who repeated it.
+    person: on a shared server, the person whose agent proposed it.
     results, messages: what external systems returned. Only operators and the proposing agent may see them.
     takes_down: the command is a withdrawal.
     title: shown to people only, like object_label, which is the business key as it was proposed.
@@ -388,6 +391,7 @@ class CommandView:
     idempotency_key: str
     principal: str
     proposed_by: str
+    person: str = ""
     tenant: str
     intent: str
     object_kind: str

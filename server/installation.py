@@ -68,9 +68,19 @@ class Installation:
     def intake(self, wake: Callable[[DueSaga], None] | None = None) -> Intake:
         """Return the service that accepts proposals. `wake` notifies a worker."""
         from execution.admission.intake import Intake
+        from server._agent_owners import ProposalOwners
 
         wake = wake or self.wake
-        return Intake(self.store, self.catalog, self.clock, self.ids, self.engine, wake=wake, offload=asyncio.to_thread)
+        return Intake(
+            self.store,
+            self.catalog,
+            self.clock,
+            self.ids,
+            self.engine,
+            wake=wake,
+            offload=asyncio.to_thread,
+            person_of=ProposalOwners(self.config, self.store).person_of,
+        )
 
     def inbox(self) -> Inbox:
         """Return the inbox for external reports. The caller must authenticate their source."""

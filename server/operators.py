@@ -239,6 +239,7 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
             passkeys=tuple(each.passkey() for each in section.passkeys),
             intents=section.intents,
             sites=section.sites,
+            self_approval=settings.team.self_approval if settings.team.is_shared else None,
             use_systems=section.use_systems,
         )
     return MappingProxyType(found)

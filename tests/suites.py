@@ -21,6 +21,7 @@ SLOW = (
     "tests/integration/declared/test_recovery.py",
     "tests/integration/declared/test_repeats.py",
     "tests/integration/plans/",
+    "tests/integration/team/",
     "tests/integration/test_approvers.py",
     "tests/integration/test_authority.py",
     "tests/integration/test_benchmarks.py",

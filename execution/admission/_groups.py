@@ -229,12 +229,15 @@ def _objects_of_call(call: PlannedProposal) -> tuple[str, ...]:
 
 def _call_document(call: GroupCall, incoming: PlannedProposal, salt: str) -> str:
     proposal, content = incoming.proposal, (incoming.proposal.content or b"").decode()
+    proposer = asdict(incoming.proposer)
+    if not incoming.proposer.person:
+        del proposer["person"]  # workers of earlier releases refuse unknown fields
     return canonical(
         {
             SALT: salt,
             "proposal": {name: getattr(proposal, name) for name in (*_STORED_FIELDS, "repeat_of", "generation")},
             "content": None if content == canonical(proposal.arguments) else content,
-            "proposer": asdict(incoming.proposer),
+            "proposer": proposer,
             "params": incoming.plan.params,
             "policy_hash": incoming.intent.policy(incoming.plan.params),
             "target": incoming.plan.target,

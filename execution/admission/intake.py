@@ -50,7 +50,10 @@ PLAN_TRIES: Final = 5
 
 
 class Intake:
-    """Turns proposals into journaled commands. `wake` is called with the root id of each newly accepted one."""
+    """Turns proposals into journaled commands. `wake` is called with the root id of each newly accepted one.
+
+    `person_of` names the person whose agent proposes, or returns "" to record none.
+    """
 
     def __init__(
         self,
@@ -61,6 +64,7 @@ class Intake:
         settings: EngineSettings,
         wake: Callable[[DueSaga], None] | None = None,
         offload: Callable[[Callable[[], Plan]], Awaitable[Plan]] | None = None,
+        person_of: Callable[[Proposer], Awaitable[str]] | None = None,
     ) -> None:
         self._store = store
         self._catalog = catalog
@@ -69,11 +73,14 @@ class Intake:
         self._quotas = settings.quotas
         self._windows = settings.windows
         self._wake = wake
+        self._person_of = person_of
         self._planner = Planner(store, catalog, clock, offload)
         self._calls = CallIntake(store, catalog, clock, ids, settings, self._planner)
 
     async def propose(self, proposal: Proposal, proposer: Proposer) -> AcceptedProposal:
         """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
+        if self._person_of is not None and (person := await self._person_of(proposer)):
+            proposal, proposer = _with_person(proposal, proposer, person)
         intent, proposal = await self._planner.identify(proposal, proposer.tenant)
         async with self._planner.advise_on_conflict(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
@@ -290,6 +297,11 @@ class Intake:
             now_ms=self._clock.now_ms(),
         ):
             raise token_exhausted_error(conn, proposer, self._clock.now_ms())
+
+
+def _with_person(proposal: Proposal, proposer: Proposer, person: str) -> tuple[Proposal, Proposer]:
+    calls = tuple(replace(call, proposer=replace(call.proposer, person=person)) for call in proposal.calls)
+    return replace(proposal, calls=calls), replace(proposer, person=person)
 
 
 def _open_commands_of(proposer: Proposer) -> _admission_limits.OpenCommands:

@@ -11,6 +11,7 @@ from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._attachments import document_digest, split_off_erasable_params
 from execution.core._groups import LINK, GroupLink
 from execution.core._objects import OBJECTS
+from execution.core._person import PERSON_PARAMETER
 from execution.core._schedules import PARAMETER, LongSchedule
 from execution.core.command import Command, SagaState, fast_replace, parse_params
 from execution.core.definition import StepDefinition
@@ -109,6 +110,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
     }
     if (schedule := long_schedule(incoming, now)) is not None:
         params[PARAMETER] = asdict(schedule)
+    if proposer.person:
+        params[PERSON_PARAMETER] = proposer.person
     if plan.objects:
         params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:

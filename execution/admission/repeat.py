@@ -12,6 +12,7 @@ from typing import Final
 from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
 from execution.core._attachments import full_params
+from execution.core._person import agent_with_person, person_of
 from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
 from execution.proposal import Proposal, Proposer
@@ -85,4 +86,5 @@ def operator_proposer(
 def describe_proposer(root: Command) -> str:
     """Name the proposer, e.g. `operator:olivia for agent:writer` for a repeat."""
     person = root.capability_id if root.capability_id.startswith(PERSON) else root.principal
-    return person if person == root.principal else f"{person} for {root.principal}"
+    agent = agent_with_person(root.principal, person_of(root))
+    return agent if person == root.principal else f"{person} for {agent}"

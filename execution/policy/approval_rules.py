@@ -22,7 +22,7 @@ from execution.core.events import canonical
 from execution.policy import signed_acts
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
 from execution.policy._rule_folders import is_under
-from execution.policy.approvers import Approvers, eligible_approvers, proposers
+from execution.policy.approvers import Approvers, eligible_approvers, is_forbidden_self_approval, proposers
 from execution.store import _rule_totals, acts, rule_usage
 from execution.store.connection import Connection, Statement
 
@@ -190,6 +190,8 @@ class ApprovalRule:
             return "it does not cover repeats (--repeats)"
         if not eligible_approvers(proposers(saga), {self.act.by: approvers[self.act.by]}):
             return "its signer cannot approve their own proposal"
+        if is_forbidden_self_approval(root, self.act.by, approvers):
+            return "its signer cannot approve their own agent's changes"
         if not approvers[self.act.by].covers_command(root):
             return "its signer cannot approve this intent or place"
         if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):

@@ -3,6 +3,7 @@
 Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
 
 * each approver has the approve role for this intent and site, and did not propose the command;
+* on a shared server, no approver's own agent proposed it, unless its system allows that;
 * each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
 * as many different people approved as the signed text requires;
 * the journal records no withdrawal.
@@ -24,6 +25,7 @@ from capabilities._passkeys import PREFIX, Passkey
 from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_valid_signature
 from execution.core._groups import is_group, listed_calls
+from execution.core._person import person_of
 from execution.core.apply import gate_of, step_of
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
@@ -47,7 +49,8 @@ _BUILT_IN_INTENTS: Final = {
 class Approver:
     """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs.
 
-    `intents` and `sites` limit what they can approve. None means no limit.
+    `intents` and `sites` limit what they can approve. `self_approval` lists the systems on which they can approve
+    their own agents' commands. None means no limit.
     """
 
     key: OperatorPublicKey | None
@@ -56,6 +59,7 @@ class Approver:
     passkeys: tuple[Passkey, ...] = ()
     intents: tuple[str, ...] | None = None
     sites: tuple[str, ...] | None = None
+    self_approval: tuple[str, ...] | None = None
     use_systems: tuple[str, ...] | None = None
 
     def has_signed(self, message: bytes, signature: str) -> bool:
@@ -84,11 +88,7 @@ class Approver:
         """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""
         if self.intents is None and self.sites is None:
             return True
-        if is_group(root):
-            return all(self.covers(_intent_of(call["definition"]), call["site"]) for call in listed_calls(root))
-        plan = parse_params(root.params)["plan"]
-        sites = {root.site, *(plan[name] for name in ("site", "service", "place") if name in plan)}
-        return all(self.covers(_intent_of(root.command_type), site) for site in sites)
+        return all(self.covers(_intent_of(definition), site) for definition, site in _definitions_and_sites(root))
 
 
 def _intent_of(definition_name: str) -> str:
@@ -167,8 +167,8 @@ def describe_awaited_approvers(saga: SagaState) -> str:
 def approval_problem(approval: Approval, saga: SagaState, approvers: Approvers) -> str | None:
     """Return why the approval is invalid, or None if it is valid.
 
-    The codes are proposer_cannot_approve, unknown_approver, bad_signature, outside_limits, not_what_was_shown,
-    same_person and too_few.
+    The codes are proposer_cannot_approve, unknown_approver, own_agent, bad_signature, outside_limits,
+    not_what_was_shown, same_person and too_few.
     """
     refused = (_approver_problem(approval, yes, saga, approvers) for yes in approval.given)
     why = next((why for why in refused if why is not None), None)
@@ -217,9 +217,37 @@ def _approver_problem(approval: Approval, yes: ApproverSignature, saga: SagaStat
         return "proposer_cannot_approve"
     if approver is None:
         return "unknown_approver"
+    if is_forbidden_self_approval(saga.root, name, approvers):
+        return "own_agent"
     if not approver.has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature):
         return "bad_signature"
     return None if approver.covers_command(saga.root) else "outside_limits"
+
+
+def is_forbidden_self_approval(root: Command, name: str, approvers: Approvers) -> bool:
+    """Whether this approver's own agent proposed the command, and one of its systems does not allow self-approval."""
+    approver = approvers.get(name)
+    if approver is None or approver.self_approval is None or not person_of(root):
+        return False
+    owner = f"operator:{person_of(root)}"
+    is_owner = owner in approvers and len(distinct_approvers((owner, name), approvers)) == 1
+    return is_owner and not _systems_of(root).issubset(approver.self_approval)
+
+
+def _systems_of(root: Command) -> set[str]:
+    """Return the systems that a command or plan changes. Each WordPress site and each service is one."""
+    return {
+        site if definition in _BUILT_IN_INTENTS else _intent_of(definition).partition(".")[0]
+        for definition, site in _definitions_and_sites(root)
+    }
+
+
+def _definitions_and_sites(root: Command) -> set[tuple[str, str]]:
+    if is_group(root):
+        return {(call["definition"], call["site"]) for call in listed_calls(root)}
+    plan = parse_params(root.params)["plan"]
+    sites = {root.site, *(plan[name] for name in ("site", "service", "place") if name in plan)}
+    return {(root.command_type, site) for site in sites}
 
 
 def check_approval(

@@ -27,6 +27,7 @@ OF_ONE_COMMAND: Final = frozenset({"hold", "resume"})
 """Verbs whose subject is a root command id. For other verbs the subject is the restriction."""
 IMPOSING: Final = frozenset({"freeze on", "hold", "revoke", "token revoke"})
 ENDING: Final = frozenset({"freeze off", "resume", "reinstate"})
+_ENDING_ACCESS: Final = frozenset({"people remove", "decision close", "rule revoke"})
 ITSELF: Final = "remit"
 """The actor recorded for an automatic freeze."""
 COPIED_OR_RESTORED: Final = "the journal is a copy or was restored"
@@ -59,7 +60,7 @@ def lost_events_act_id(incarnation: str) -> str:
 
 def is_automatic_act(act: OperatorAct) -> bool:
     """Whether the act is automatic and needs no signature."""
-    return act.by == ITSELF and act.verb in IMPOSING
+    return act.by == ITSELF and act.verb in IMPOSING | _ENDING_ACCESS
 
 
 def restriction_of(act: OperatorAct) -> str:

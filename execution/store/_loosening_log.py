@@ -24,7 +24,7 @@ Modes = dict[str, dict[str, str]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Loosening:
-    """kind: `rule`, `token` or `mode`. subject: the rule's ID, the agent or the server.
+    """kind: `rule`, `token`, `mode` or `self_approval`. subject: the rule's ID, the agent or the system.
 
     text: what changed. advice: how to reverse it. decision_id: that of a token.
     """

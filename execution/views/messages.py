@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.catalog import StatusWording
+from execution.core._person import person_of
 from execution.core._tools import has_tool_error
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
@@ -111,9 +112,14 @@ def say_to_user(saga: SagaState, told: MessageFacts) -> str:
     if condition := presenter.repeat_condition():
         return f"{condition} {_in_progress_message(presenter, told)}"
     if told.word == Blocker.AWAITING_APPROVAL and presenter.is_named_by_title():
-        whose = "your approval" if approvers_needed(saga) == 1 else describe_awaited_approvers(saga)
-        return f"{what} is waiting for {whose}. {presenter.approval_note()}".rstrip()
+        return f"{what} is waiting for {_awaited_approval(saga)}. {presenter.approval_note()}".rstrip()
     return f"{what} is not {past}. {_in_progress_message(presenter, told)}"
+
+
+def _awaited_approval(saga: SagaState) -> str:
+    if approvers_needed(saga) > 1:
+        return describe_awaited_approvers(saga)
+    return "an approver in your team" if person_of(saga.root) else "your approval"
 
 
 def _accepted_message(what: str, told: MessageFacts) -> str:

@@ -20,6 +20,7 @@ from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
 from execution.core._attachments import is_erased, unsealed_saga
 from execution.core._groups import is_group
+from execution.core._person import person_of
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
@@ -230,6 +231,7 @@ def build_status(
         idempotency_key=root.idempotency_key,
         principal=root.principal,
         proposed_by=describe_proposer(root),
+        person=person_of(root),
         repeat_of=root.repeat_of,
         takes_down=takes_down,
         problems=problems,

@@ -12,6 +12,7 @@ from server.exits import WHICH_COMMAND, CommandFailed, ExitCode
 _AUTH: Final = frozenset(
     {
         "proposer_cannot_approve",
+        "own_agent",
         "unknown_approver",
         "bad_signature",
         "not_what_was_shown",
@@ -33,6 +34,10 @@ _REFUSALS: Final = {
     ),
     "approval_expired": ("the approval request has expired", "Run `remit repeat COMMAND` to request approval again."),
     "proposer_cannot_approve": ("you cannot approve your own proposal", "Ask another approver."),
+    "own_agent": (
+        "you cannot approve your own agent's change on a shared server",
+        "Ask another approver. An administrator can allow it with `remit people self-approval SYSTEM`.",
+    ),
     "outside_limits": ("you cannot approve proposals for this intent or site", "Ask another approver."),
     "same_person": ("you have already approved this", "The next approval must come from a different person."),
     "unknown_approver": ("the operator's configured public key cannot be read", "Run `remit doctor`."),

@@ -92,7 +92,7 @@ def replace_key(home: Path, name: str, public_key: str) -> None:
     _edit_config(home, edit_document)
 
 
-def remove_operator(home: Path, name: str) -> None:
+def remove_operator(home: Path, name: str, *, dry_run: bool = False) -> None:
     """Remove an operator, unless nobody else could issue tokens or approve. Raises CommandFailed."""
     fix = f"Add a replacement first. To block a device now, run `remit operator remove {name} --passkey CODE`."
 
@@ -104,7 +104,10 @@ def remove_operator(home: Path, name: str) -> None:
         del document["operator"][name]
 
     try:
-        _edit_config(home, edit_document)
+        if dry_run and is_writable(home):
+            _changed_config(home / CONFIG_NAME, edit_document)
+        else:
+            _edit_config(home, edit_document)
     except ConfigError as error:
         raise CommandFailed("operator_needed", f"{name} was not removed: {error.problem}.", fix) from None
 

@@ -22,6 +22,7 @@ from execution.store import authority
 from server.admin._rule_facts import describe_limits, limits_from_example
 from server.admin._rule_fields import _usage_error
 from server.admin._rule_scope import intents_by_name, path_arguments, server_tool, snake_case
+from server.admin._team.self_approval import is_barred_as_owner
 from server.admin.approval_rules import SIMILAR_TO, build_terms
 from server.admin.approvals import RequestScreen
 from server.installation import Installation
@@ -140,6 +141,8 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
     if needs_people or preview_needs_person(shown.subject):
         return None
     if operator is not None and operator not in approvers_for(at.config.settings, root):
+        return None
+    if operator is not None and is_barred_as_owner(at.config.settings, root, operator):
         return None
     details, _ = await at.store.read(lambda conn: authority.details_and_risk(conn, root.command_id, root.decision_id))
     if (permission := rule_permission(details, intent.name)) is None:

@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from server.cli._phone import add_phone
 from server.cli.help_text import new_command_group
-from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    advice_with_home,
+    distinct_values,
+    parse_duration_s,
+    with_home,
+    with_installation,
+)
 from server.cli.output import Output, render_table, text_line
 from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed, ExitCode
@@ -20,6 +29,7 @@ if TYPE_CHECKING:
 operator = new_command_group("Invite, list and remove the people who approve.")
 Name = Annotated[str, typer.Argument(help="Name of the operator, e.g. ben.")]
 INVITATION_S_MAX: Final = 30 * 86_400
+_NO_LONGER_VALID: Final = "Approvals, rules and decisions signed by this {} are no longer valid."
 
 
 operator.command("add-phone")(add_phone)
@@ -220,27 +230,43 @@ def remove(
 ) -> None:
     """Remove an operator, one of their passkeys, or an invitation.
 
-    Their sessions end immediately, and workers stop accepting their approvals and rules. No restart is needed.
+    Their sessions end immediately, and workers stop accepting their approvals and rules. No restart is needed. On a
+    shared server, this also ends their agents, as `remit people remove` does.
     """
     from server.admin._invitations import cancel_invitation
-    from server.admin._operator_config import remove_operator, remove_passkey
+    from server.admin._operator_config import remove_passkey
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
         if passkey is not None:
             remove_passkey(at.config.home, name.removeprefix("operator:"), passkey)
-            removed, what = "passkey", f"passkey {passkey} of {name}"
+            said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID.format('passkey')}"
+            output.show({"operator": name, "removed": "passkey"}, text_line(said))
         elif await cancel_invitation(at, name) and name not in at.config.settings.operator:
             output.show({"operator": name, "removed": "invitation"}, text_line(f"Cancelled the invitation for {name}."))
             return
         else:
-            remove_operator(at.config.home, name)
-            removed, what = "operator", f"operator {name}"
-        said = f"Removed {what}. Approvals, rules and decisions signed by this {removed} are no longer valid."
-        output.show({"operator": name, "removed": removed}, text_line(said))
+            details, lines = await _remove_operator(at, name)
+            output.show({"operator": name, "removed": "operator", **details}, *map(text_line, lines))
         _note_other_hosts(at, output)
 
     with_installation(home, run_remove, urgent=True)
+
+
+async def _remove_operator(at: Installation, name: str) -> tuple[dict[str, Any], list[str]]:
+    """Remove the operator, and return what became of their agents, as JSON data and as text."""
+    from server.admin._team import removal
+
+    if at.config.settings.team.is_shared:
+        ended = await removal.remove_person(at, name)
+        return {"ended": asdict(ended)}, ended.lines(name)
+    await removal.remove_account(at, name)
+    agents = await at.store.read(lambda conn: removal.agents_with_access(at, name, conn))
+    said = f"Removed operator {name}. {_NO_LONGER_VALID.format('operator')}"
+    if not agents:
+        return {}, [said]
+    fix = advice_with_home(f"To end them and their waiting proposals, run `remit people remove {name}`.")
+    return {"agents_left": agents}, [said, f"These agents of {name} may still have access: {', '.join(agents)}. {fix}"]
 
 
 def _note_other_hosts(at: Installation, output: Output) -> None:

@@ -1,0 +1,22 @@
+"""The person whose agent proposed a command. A shared server records that at admission, so it outlives the person."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.command import Command, parse_params
+
+PERSON_PARAMETER: Final = "person"
+
+
+def person_of(root: Command) -> str:
+    """Return the person's name, or "" if the command was accepted while the server was not shared."""
+    person: str = parse_params(root.params or "{}").get(PERSON_PARAMETER, "")
+    return person
+
+
+def agent_with_person(agent: str, person: str) -> str:
+    """Add the person to an agent's name, as in `agent:writer (ann)`, unless the agent is named after them."""
+    if not person or agent.removeprefix("agent:").rpartition(".")[0] == person:
+        return agent
+    return f"{agent} ({person})"

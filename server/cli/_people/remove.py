@@ -1,0 +1,36 @@
+"""`remit people remove`."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli._operator import _note_other_hosts
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, text_line
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+
+def remove(
+    name: Annotated[str, typer.Argument(help="Name of the person, e.g. ann.")],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Remove a person with their agents, rules and proposals.
+
+    It takes effect at once, without a restart. Their finished changes stay, and can still be undone. If the command is
+    interrupted, run it again.
+    """
+    from server.admin._team.removal import remove_person
+
+    async def run_remove(at: Installation) -> None:
+        output = Output(as_json)
+        ended = await remove_person(at, name)
+        output.show({"name": name, "ended": asdict(ended)}, *map(text_line, ended.lines(name)))
+        _note_other_hosts(at, output)
+
+    with_installation(home, run_remove, urgent=True)

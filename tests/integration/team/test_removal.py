@@ -1,0 +1,95 @@
+"""`remit people remove` ends everything that acts for a person, while the server keeps running."""
+
+import pytest
+
+from execution.store.errors import StoreError
+from server.admin._team import removal
+from tests.integration.team.conftest import PEOPLE, editing, in_both, rename, running_team
+
+QUERY = "SELECT name FROM customer"
+
+
+async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing(team):
+    own, alias, bens = [await team.agent(name) for name in ("ann.codex", "nightly", "ben.codex")]
+    waiting = [await own.propose("shop_sql", rename("x")), await alias.plan(*in_both("y", 2))]
+    approved = await bens.propose("crm_sql", rename("z", 3))
+    await team.run("hold", approved["command_id"], "--reason", "wait", "--operator", "olivia")
+    assert await team.approve("ann", approved) is None
+    await team.add_rule("ann", "by-ann")
+    await team.add_rule("ben", "for-ann", "--agent", "ann.codex")
+    await team.add_rule("ben", "by-ben")
+    await team.run("operator", "invite", "ann", "--add-device")
+    console = await team.console("ann")
+    decision_id = (await team.at.status.view(waiting[0]["command_id"])).decision_id
+
+    assert (await team.run("people", "remove", "ann")).document["ended"] == {
+        "account": True,
+        "invitation": True,
+        "agents": ["ann.codex", "nightly"],
+        "rules": ["by-ann", "for-ann"],
+        "proposals": [each["command_id"] for each in waiting],
+        "running": [],
+        "approvals": [approved["command_id"]],
+        "unsigned_agents": [],
+    }
+    await team.run("resume", approved["command_id"], "--operator", "olivia")
+    assert (await bens.ended(approved, or_state="AWAITING_APPROVAL"))["state"] == "AWAITING_APPROVAL"
+    assert await team.approve("ann", approved) == "unknown_operator"
+    assert (await console.get("/")).status_code == 303
+    assert not any((await team.run("people", "remove", "ann")).document["ended"].values())
+
+    with editing(team.desk) as settings:
+        settings["operator"]["ann"] = {"key": team.desk.staffed("ann"), **PEOPLE["ann"]}
+    for agent in (own, alias):
+        assert (await agent.read("shop_sql", sql=QUERY))["code"] == "revoked"
+        assert (await agent.propose("shop_sql", rename("w")))["code"] == "revoked"
+    renewal = ("--agent", "ann.codex", "--decision", decision_id, "--operator", "olivia")
+    assert (await team.desk.asks("token", "issue", *renewal)).error == "decision_closed"
+    assert [each["name"] for each in (await team.run("rule", "ls")).document["rules"]] == ["by-ben"]
+    assert (await (await team.agent("ann.codex")).read("shop_sql", sql=QUERY))["state"] == "SUCCESS"
+    assert team.names() == team.names("crm") == ["a", "b", "c"]
+    await team.run("verify")
+
+
+async def test_a_colleague_can_undo_a_removed_persons_change(team):
+    agent = await team.agent("ann.codex")
+    status = await agent.propose("shop_sql", rename("x"))
+    await team.approve("ben", status)
+    await agent.ended(status)
+    assert (await team.run("operator", "remove", "ann")).document["ended"]["agents"] == ["ann.codex"]
+    undo = (await team.run("undo", status["command_id"], "--operator", "olivia")).document
+    assert (await team.run("people", "remove", "ann")).document["ended"]["proposals"] == []
+    watcher = await team.agent("ann.codex")
+    assert await team.approve("ben", await watcher.settled(undo)) is None
+    await watcher.ended(undo)
+    assert team.names()[0] == "a"
+
+
+@pytest.mark.parametrize("step", ["_revoke_rules", "_cancel", "remove_account"])
+async def test_an_interrupted_removal_is_finished_by_the_next(team, monkeypatch, step):
+    agent = await team.agent("nightly")
+    status = await agent.propose("shop_sql", rename("x"))
+
+    def fail(*_):
+        raise StoreError("interrupted")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(removal, step, fail)
+        assert (await team.desk.asks("people", "remove", "ann")).code != 0
+    assert (await team.run("people", "remove", "ann")).document["ended"]["account"]
+    assert (await team.at.status.view(status["command_id"])).ending == "cancelled"
+    assert (await agent.read("shop_sql", sql=QUERY))["code"] == "revoked"
+
+
+async def test_a_refused_removal_ends_nothing(team):
+    agent = await team.agent("writer")
+    for name, code in (("olivia", "operator_needed"), ("nobody", "unknown_operator"), ("../ann", "usage")):
+        assert (await team.desk.asks("people", "remove", name)).error == code
+    assert (await agent.read("shop_sql", sql=QUERY))["state"] == "SUCCESS"
+
+
+async def test_operator_remove_names_the_agents_that_it_leaves_in_an_unshared_home(tmp_path):
+    async with running_team(tmp_path, shared=False) as team:
+        await team.agent("nightly")
+        assert (await team.run("operator", "remove", "ann")).document["agents_left"] == ["nightly"]
+        assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["nightly"]
