@@ -158,13 +158,14 @@ class Installation:
         from server.agent_api.preview import PlanPreviewer
         from server.agent_api.records import StoreRecords
         from server.agent_api.tools import GatewayTools
+        from server.operators import ConfiguredOperators, known_operators
 
         settings, intake = self.config.settings, self.intake(wake)
         gateway = Gateway(
             verifier=self.verifier(),
             proposals=intake,
             statuses=self.status,
-            records=StoreRecords(self.store, self.clock),
+            records=StoreRecords(self.store, self.clock, ConfiguredOperators(self.config, known_operators)),
             clock=self.clock,
             rates=self.rates(),
             lists=frozenset(settings.notify),

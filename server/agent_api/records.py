@@ -15,6 +15,7 @@ from execution.admission.history import load_object_history
 from execution.admission.precedence import next_version
 from execution.core._attachments import full_params, is_erased
 from execution.core.command import Command
+from execution.policy.approvers import Approvers
 from execution.ports import Clock
 from execution.store import _object_history, artifacts, authority, refresh_tokens, refusals, registry, token_replays
 from execution.store._attachments import readable_params
@@ -55,15 +56,26 @@ def _is_connector_disconnected(conn: Connection, scopes: Iterable[RevocationScop
     return is_connector and refresh_tokens.is_disconnected(conn, named.get(RevocationKind.DECISION, ""))
 
 
-class StoreRecords:
-    """`server.agent_api.gateway.GatewayRecords` over the journal's store."""
+def _person_has_no_role(people: Approvers, scopes: Iterable[RevocationScope]) -> bool:
+    """Whether the agent is named after a person who has lost all roles, which single sign-on can give back."""
+    agent = next((scope.value for scope in scopes if scope.kind is RevocationKind.AGENT), "")
+    name = agent.removeprefix("agent:").rpartition(".")[0]
+    person = people.get(f"operator:{name}") if name else None
+    return person is not None and not person.may
 
-    def __init__(self, store: Store, clock: Clock) -> None:
+
+class StoreRecords:
+    """`server.agent_api.gateway.GatewayRecords` over the journal's store. `people` are the current operators."""
+
+    def __init__(self, store: Store, clock: Clock, people: Approvers | None = None) -> None:
+        self._people = people
         self._store = store
         self._clock = clock
 
     async def why_not(self, scopes: frozenset[RevocationScope], *, issued_s: int, expires_s: int) -> str | None:
         """Return the reason why a correctly signed token is invalid, or None."""
+        if self._people is not None and _person_has_no_role(self._people, scopes):
+            return "revoked"
         check = partial(token_refusal, scopes=scopes, issued_s=issued_s, expires_s=expires_s)
         return await self._store.read(PrefetchingWork(check))
 

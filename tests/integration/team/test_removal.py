@@ -46,7 +46,7 @@ async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing
     renewal = ("--agent", "ann.codex", "--decision", decision_id, "--operator", "olivia")
     assert (await team.desk.asks("token", "issue", *renewal)).error == "decision_closed"
     assert [each["name"] for each in (await team.run("rule", "ls")).document["rules"]] == ["by-ben"]
-    assert (await (await team.agent("ann.codex")).read("shop_sql", sql=QUERY))["state"] == "SUCCESS"
+    assert "code" not in await (await team.agent("ann.codex")).read("shop_sql", sql=QUERY)
     assert team.names() == team.names("crm") == ["a", "b", "c"]
     await team.run("verify")
 
@@ -85,7 +85,7 @@ async def test_a_refused_removal_ends_nothing(team):
     agent = await team.agent("writer")
     for name, code in (("olivia", "operator_needed"), ("nobody", "unknown_operator"), ("../ann", "usage")):
         assert (await team.desk.asks("people", "remove", name)).error == code
-    assert (await agent.read("shop_sql", sql=QUERY))["state"] == "SUCCESS"
+    assert "code" not in await agent.read("shop_sql", sql=QUERY)
 
 
 async def test_operator_remove_names_the_agents_that_it_leaves_in_an_unshared_home(tmp_path):
@@ -93,3 +93,11 @@ async def test_operator_remove_names_the_agents_that_it_leaves_in_an_unshared_ho
         await team.agent("nightly")
         assert (await team.run("operator", "remove", "ann")).document["agents_left"] == ["nightly"]
         assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["nightly"]
+
+
+async def test_an_agent_is_refused_only_while_its_person_has_no_role(team):
+    agent = await team.agent("ann.codex")
+    for roles, code in (([], "revoked"), (["approve"], None)):
+        with editing(team.desk) as settings:
+            settings["operator"]["ann"]["roles"] = roles
+        assert (await agent.read("shop_sql", sql=QUERY)).get("code") == code
