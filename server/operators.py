@@ -181,11 +181,16 @@ def known_operators(settings: Settings) -> Approvers:
 
 
 class ConfiguredOperators(Mapping[str, Approver]):
-    """The currently configured operators, reloaded when remit.toml changes. An invalid file is ignored."""
+    """The currently configured operators, reloaded when remit.toml changes. An invalid file is ignored.
+
+    With single sign-on, roles also change with the provider's groups and with time.
+    """
 
     def __init__(self, config: Config, of: Callable[[Settings], Approvers]) -> None:
         self._home = config.home
         self._of = of
+        self._loaded = config.settings
+        self._current = config.settings
         self._known = of(config.settings)
         self._file: tuple[int, ...] | None = None  # the file may have changed since `config` was loaded
         self._reported: tuple[int, ...] | None = None
@@ -207,16 +212,27 @@ class ConfiguredOperators(Mapping[str, Approver]):
 
     def _reload_if_changed(self) -> None:
         file = file_stamp(self._home / CONFIG_NAME)
-        if file == self._file:
+        if file == self._file and self._loaded.sso is None:
             return
         try:
-            self._known = self._of(load_config(self._home).settings)
+            current = self._loaded = load_config(self._home).settings
         except ConfigError as error:  # the cause may be temporary, so the next lookup tries again
             if file != self._reported:
                 log.error("cannot reload remit.toml; keeping the previous operators: %s", error)
             self._reported = file
+            current = self._without_lapsed_access()
         else:
             self._file = file
+        if current is not self._current:
+            self._current = current
+            self._known = self._of(current)
+
+    def _without_lapsed_access(self) -> Settings:
+        if self._loaded.sso is None:
+            return self._loaded
+        from server.configuration._sso.access import with_current_access
+
+        return with_current_access(self._loaded, self._home)
 
 
 def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: bool = False) -> Approvers:

@@ -48,7 +48,7 @@ def add_passkey(home: Path, name: str, passkey: Passkey, added: str, new: Mappin
         else:
             document.setdefault("operator", {})
             document["operator"][name] = dict(new)
-        _set_passkeys(document, name, [*_configured_passkeys(settings, name), {**asdict(passkey), "added": added}])
+        set_passkeys(document, name, [*_configured_passkeys(settings, name), {**asdict(passkey), "added": added}])
 
     _edit_config(home, edit_document)
 
@@ -61,7 +61,7 @@ def remove_passkey(home: Path, name: str, code: str) -> None:
         if code not in codes:
             raise CommandFailed("unknown_passkey", f'{name} has no passkey "{code}".', "Run `remit operator ls`.")
         entries = zip(codes, _configured_passkeys(settings, name), strict=True)
-        _set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
+        set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
 
     _edit_config(home, edit_document)
 
@@ -116,7 +116,7 @@ def _configured_passkeys(settings: Settings, name: str) -> list[dict[str, str]]:
     return [each.model_dump() for each in settings.operator[name].passkeys] if name in settings.operator else []
 
 
-def _set_passkeys(document: Any, name: str, entries: list[dict[str, str]]) -> None:
+def set_passkeys(document: Any, name: str, entries: list[dict[str, str]]) -> None:
     array = tomlkit.array()
     array.extend(entries)
     document["operator"][name]["passkeys"] = array.multiline(bool(entries))
@@ -157,3 +157,6 @@ def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> byte
     original = raw.decode(encoding)
     mark = "\ufeff" if original.startswith("\ufeff") else ""
     return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)
+
+
+edit_config = _edit_config
