@@ -143,7 +143,7 @@ def confirm(
             output.note(
                 with_home(f"To stop the key file from approving, run `remit operator passkey-only {name}`.", home)
             )
-        _note_other_hosts(at, output)
+        note_other_hosts(at, output)
 
     with_installation(home, run_confirm)
 
@@ -171,7 +171,7 @@ def passkey_only(
         lines = [f"Only a passkey can now approve for {who}. Unused approvals from the key file are asked for again."]
         lines += [f"These rules no longer apply: {', '.join(ended)}. Add them in the console."] if ended else []
         output.show({"operator": who, "key_approves": False, "ended_rules": ended}, *map(text_line, lines))
-        _note_other_hosts(at, output)
+        note_other_hosts(at, output)
 
     with_installation(home, run_passkey_only, urgent=True)
 
@@ -248,7 +248,7 @@ def remove(
         else:
             details, lines = await _remove_operator(at, name)
             output.show({"operator": name, "removed": "operator", **details}, *map(text_line, lines))
-        _note_other_hosts(at, output)
+        note_other_hosts(at, output)
 
     with_installation(home, run_remove, urgent=True)
 
@@ -269,6 +269,6 @@ async def _remove_operator(at: Installation, name: str) -> tuple[dict[str, Any],
     return {"agents_left": agents}, [said, f"These agents of {name} may still have access: {', '.join(agents)}. {fix}"]
 
 
-def _note_other_hosts(at: Installation, output: Output) -> None:
+def note_other_hosts(at: Installation, output: Output) -> None:
     if at.config.uses_postgresql:
         output.note("If workers or consoles run on other hosts, copy the [operator] sections to their remit.toml.")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._operator import _note_other_hosts
+from server.cli._operator import note_other_hosts
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
 from server.cli.output import Output, text_line
@@ -45,6 +45,11 @@ def change(
     async def run_change(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)
         person = named_operator(settings, name)
+        link = settings.operator[person].sso
+        if link is not None and link.follows_groups:
+            message = f"The roles and systems of {person} follow their groups at your identity provider."
+            fix = "Change their groups there, or see `remit sso --help`."
+            raise CommandFailed("usage", message, fix, ExitCode.USAGE)
         limits = limits_for(settings, distinct_values(system)) if system or all_systems else None
         section = change_access(at.config.home, person, roles, limits)
         signed_out = await sign_out_excess_agents(at, person)
@@ -57,6 +62,6 @@ def change(
         if settings.team.is_shared and OperatorRole.USE in section.roles and (use or limits is not None):
             lines.append(f"To give an agent this access, they run: remit join {settings.team.url} --for CLIENT")
         output.show({"name": person, **access, "signed_out": signed_out}, *map(text_line, lines))
-        _note_other_hosts(at, output)
+        note_other_hosts(at, output)
 
     with_installation(home, run_change, urgent=True)

@@ -62,6 +62,10 @@ def invite(
             Output(as_json).show({"invitations": rows})
             return
         _print_invitations(invitations, section)
+        if not settings.team.is_shared:
+            print("They can read all commands, including those that they cannot approve.")
+        if settings.console.public_url is None:
+            print("The link works only on this machine. For other devices, first run `remit up --url https://HOST`.")
         pairs = " ".join(f"{name} CODE" for name in people)
         print(with_home(f"They will send you a code. Then run `remit people confirm {pairs}`.", home))
 
@@ -90,6 +94,4 @@ def _print_invitations(invitations: list[Invitation], section: dict[str, list[st
         else:
             print(f"Send {each.name} this link, to open in a browser.\n\n  {each.url}\n")
     print(f"They will be able to {describe_access(section)}.")
-    if "approve" in section["roles"] and "intents" in section:
-        print("People who approve can also read the commands of other systems.")
     print(f"An invitation works once, until {format_timestamp(invitations[0].expires_at_ms)}.")

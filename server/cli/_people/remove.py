@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._operator import _note_other_hosts
+from server.cli._operator import note_other_hosts
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 
@@ -31,6 +31,6 @@ def remove(
         output = Output(as_json)
         ended = await remove_person(at, name)
         output.show({"name": name, "ended": asdict(ended)}, *map(text_line, ended.lines(name)))
-        _note_other_hosts(at, output)
+        note_other_hosts(at, output)
 
     with_installation(home, run_remove, urgent=True)
