@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 import httpcore
 from starlette.requests import Request
+from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
 from server.agent_api.errors import RETRY_AFTER_S, standard_refusal
@@ -103,7 +104,9 @@ class Router:
                 raise _retry_later("unavailable") from None
             except _CONNECTION_ERRORS:
                 log.warning("the %s did not respond to a request", role)
-                raise HttpRefused(502, standard_refusal("outcome_unknown")) from None
+                # Not a refusal: the request may have taken effect, and `remit connect` finds that out itself.
+                await PlainTextResponse("Remit did not respond.", 502)(request.scope, request.receive, send)
+                return
             await _send_response(role, response, send)
 
     def _request_to(self, role: Role, request: Request) -> httpcore.Request:

@@ -7,15 +7,9 @@ from server.configuration.loader import load_config
 from tests.e2e.world import ARTICLE
 from tests.ports import free_port
 from tests.services import wait_until
-from tests.testbeds.shared_server import SharedServer, is_listening, shared_server
+from tests.testbeds.shared_server import SharedServer, call, is_listening, shared_server
 
 pytestmark = pytest.mark.services
-
-
-def call(http, token, tool, **arguments):
-    message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": arguments}}
-    headers = {"Authorization": f"Bearer {token.strip()}", "Accept": "application/json, text/event-stream"}
-    return http.post("/mcp", json=message, headers=headers)
 
 
 def test_one_port_serves_every_role_and_a_plain_start_stays_shared(home, tmp_path):

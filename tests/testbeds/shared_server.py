@@ -118,6 +118,13 @@ def shared_server(home, folder, *options, env=None):
             server.stop()
 
 
+def call(http, token, tool, /, **arguments):
+    """Call an MCP tool, and return the HTTP response."""
+    message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": arguments}}
+    headers = {"Authorization": f"Bearer {token.strip()}", "Accept": "application/json, text/event-stream"}
+    return http.post("/mcp", json=message, headers=headers)
+
+
 def is_listening(port):
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
