@@ -50,7 +50,7 @@ def add_passkey(home: Path, name: str, passkey: Passkey, added: str, new: Mappin
             document["operator"][name] = dict(new)
         set_passkeys(document, name, [*_configured_passkeys(settings, name), {**asdict(passkey), "added": added}])
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
 
 
 def remove_passkey(home: Path, name: str, code: str) -> None:
@@ -63,7 +63,7 @@ def remove_passkey(home: Path, name: str, code: str) -> None:
         entries = zip(codes, _configured_passkeys(settings, name), strict=True)
         set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
 
 
 def require_passkey(home: Path, name: str) -> None:
@@ -80,7 +80,7 @@ def require_passkey(home: Path, name: str) -> None:
             )
         document["operator"][name]["key_approves"] = False
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
 
 
 def replace_key(home: Path, name: str, public_key: str) -> None:
@@ -89,7 +89,7 @@ def replace_key(home: Path, name: str, public_key: str) -> None:
     def edit_document(document: Any, settings: Settings) -> None:
         document["operator"][named_operator(settings, name)]["key"] = public_key
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
 
 
 def remove_operator(home: Path, name: str, *, dry_run: bool = False) -> None:
@@ -107,7 +107,7 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False) -> None:
         if dry_run and is_writable(home):
             _changed_config(home / CONFIG_NAME, edit_document)
         else:
-            _edit_config(home, edit_document)
+            edit_config(home, edit_document)
     except ConfigError as error:
         raise CommandFailed("operator_needed", f"{name} was not removed: {error.problem}.", fix) from None
 
@@ -122,7 +122,7 @@ def set_passkeys(document: Any, name: str, entries: list[dict[str, str]]) -> Non
     document["operator"][name]["passkeys"] = array.multiline(bool(entries))
 
 
-def _edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
+def edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
     path = (home / CONFIG_NAME).resolve()
     unwritable = CommandFailed("config_not_writable", f"Cannot write {path}.", "Run this as the owner of that file.")
     if not is_writable(home):
@@ -157,6 +157,3 @@ def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> byte
     original = raw.decode(encoding)
     mark = "\ufeff" if original.startswith("\ufeff") else ""
     return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)
-
-
-edit_config = _edit_config

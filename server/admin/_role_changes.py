@@ -10,7 +10,7 @@ from capabilities.resources import AGENT_PREFIX
 from execution.store import acts, authority, refresh_tokens
 from execution.store.connection import Connection
 from server.admin import tokens
-from server.admin._operator_config import _edit_config
+from server.admin._operator_config import edit_config
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.configuration.settings import OperatorSection, Settings
@@ -41,7 +41,7 @@ def change_access(
                 section.pop(key, None)
             section.update(limits)
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
     return load_config(home).settings.operator[name]
 
 
@@ -52,7 +52,7 @@ def set_team_rules(home: Path, which: str) -> None:
         document.setdefault("team", {})
         document["team"]["rules"] = which
 
-    _edit_config(home, edit_document)
+    edit_config(home, edit_document)
 
 
 async def sign_out_excess_agents(at: Installation, name: str) -> list[str]:

@@ -107,7 +107,7 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
 def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> str | None:
     """Edit remit.toml. Return the URL of the phone's ntfy topic, if it has one."""
     from capabilities.keyfile import PRIVATE_MODE, replace_file
-    from server.admin._operator_config import _edit_config
+    from server.admin._operator_config import edit_config
     from server.machine import new_secret
 
     name, file = f"phone-{who}", f"secrets/phone-{who}.url"
@@ -129,7 +129,7 @@ def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> s
         config.path(file).parent.mkdir(mode=0o700, exist_ok=True)
         replace_file(config.path(file), f"{topic_url}\n".encode(), mode=PRIVATE_MODE)
     if is_new or public_url != config.settings.console.public_url:
-        _edit_config(config.home, edit_document)
+        edit_config(config.home, edit_document)
     return topic_url
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from server.cli._first_operator import FirstOperatorOption, choose_first_operator
 from server.cli._new_home import home_for_wrap
 from server.cli._sign_in import (
     ClientIdOption,
@@ -213,6 +214,7 @@ def wrap(
     all_rows: _AllRowsOption = None,
     setting: _SettingOption = None,
     subscribers_have: _SubscribersHaveOption = None,
+    operator: FirstOperatorOption = None,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -226,6 +228,7 @@ def wrap(
     """
     home = home_for_wrap(home, Output(as_json))
     given = SimpleNamespace(**locals())
+    choose_first_operator(operator, home, Output(as_json), may_ask=bool(name or origin) and not yes)
     if database is not None or (not kubernetes and _saved_connector(given) == "database"):
         _wrap_database(given)
     elif kubernetes or _saved_connector(given) == "kubernetes":

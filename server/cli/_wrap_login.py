@@ -36,11 +36,15 @@ def print_next_step(home: Path | None) -> None:
     from server.cli._wrap_draft import existing_config
     from server.configuration.loader import existing_home
 
-    if (config := existing_config(existing_home(home))) and moved_clients(config):
+    config = existing_config(existing_home(home))
+    if config and config.settings.team.is_shared:
+        print(with_home("\nNext, run `remit up`. If Remit is running, that loads the change.", home))
+    elif config and moved_clients(config):
         print(with_home("\nNext, run `remit up`, and then restart the client.", home))
     else:
         print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
         print("--for also accepts claude-code, codex, cursor, gemini, opencode and vscode.")
+        print(with_home("For a team, run `remit up --url https://HOST` instead.", home))
 
 
 def _is_supported() -> bool:

@@ -105,12 +105,18 @@ def init(
 def create_bare_home(folder: Path) -> None:
     """Create a home without WordPress or the sandbox. Raises CommandFailed."""
     from server.admin.init_home import create_home
+    from server.cli._first_operator import chosen_first_operator
     from server.configuration.loader import _remember_home, database_from_environment
     from server.machine import SystemClock, UlidGenerator
 
     with _explain_creation_errors(folder):
         create_home(
-            folder, clock=SystemClock(), ids=UlidGenerator(), database=database_from_environment(), sandbox=False
+            folder,
+            clock=SystemClock(),
+            ids=UlidGenerator(),
+            operator=chosen_first_operator(),
+            database=database_from_environment(),
+            sandbox=False,
         )
     _remember_home(folder)
     warn_if_in_checkout(folder)

@@ -9,7 +9,7 @@ from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
 from execution.policy.approvers import is_forbidden_self_approval, is_proposer
 from execution.store import _loosening_log
-from server.admin._operator_config import _edit_config
+from server.admin._operator_config import edit_config
 from server.configuration.loader import load_config
 from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
@@ -30,7 +30,7 @@ async def set_self_approval(at: Installation, systems: Sequence[str], *, allowed
         document.setdefault("team", {})
         document["team"]["self_approval"] = sorted(before.union(systems) if allowed else before.difference(systems))
 
-    _edit_config(at.config.home, edit_document)
+    edit_config(at.config.home, edit_document)
     for name in systems:
         if allowed and name not in at.config.settings.team.self_approval:
             await _record_notice(at, name)

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.admin import init_home
-from server.admin._operator_config import _edit_config
+from server.admin._operator_config import edit_config
 from server.cli._shared_server.options import parse_listen_address, parse_url, read_webhook_url
 from server.cli.processes import bind_listener
 from server.configuration.listeners import LOOPBACK
@@ -37,7 +37,7 @@ def save_options(config: Config, *, url: str | None, listen: str | None, slack: 
                 if document[name].get(key) != value:
                     document[name][key] = value
 
-    _edit_config(config.home, edit_document)
+    edit_config(config.home, edit_document)
 
 
 def check_listen_address(host: str, port: int) -> None:
