@@ -93,6 +93,7 @@ services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/postgresql_install.sh
 	tests/testbeds/mysql_install.sh
 	tests/testbeds/kubernetes_install.sh
+	tests/testbeds/image_install.sh
 	tests/testbeds/clients_install.sh
 	tests/testbeds/third_party/install.sh
 
