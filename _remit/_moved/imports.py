@@ -112,6 +112,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.jobs.outages:current_outages",
     ),
     "server.console.pending": (
+        "execution.policy.approvers:is_proposer",
+        "server.operators:known_operators",
         "collections.abc:Mapping",
         "execution.proposal:CommandView",
         "execution.store.pending: as questions",

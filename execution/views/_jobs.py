@@ -24,7 +24,7 @@ def find_jobs(
 ) -> tuple[list[Command], PageCursor | None]:
     """Return jobs that no longer wait for their approval, newest first, and where to continue if older ones remain.
 
-    The criteria are `text`, `principal` and `object_kind`. A plan matches if one of its calls does.
+    The criteria are `text`, `principal`, `object_kind` and `visible`. A plan matches if one of its calls does.
     """
     search = _JobSearch(conn, wanted)
     found: list[Command] = []
@@ -48,12 +48,15 @@ class _JobSearch:
         self._conn = conn
         self._kind = wanted.object_kind
         self._words = search_words(wanted.text)
+        self._visible = wanted.visible
         self.loaded = 0
 
     def job_of(self, row: SearchCandidate) -> Command | None:
         """Return the row's command if it is a matching job."""
         is_plan = row.object_kind == GROUP_KIND
         if LINK in parse_params(row.params or "{}") or not (is_plan or self._kind in ("", row.object_kind)):
+            return None
+        if self._visible is not None and not self._visible(registry.find(self._conn, row.command_id)):
             return None
         has_words = self._has_words(row)
         if not has_words and not is_plan:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import unicodedata
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from execution.core.command import Command
 from execution.core.states import State
 from execution.store import _object_history, registry
 from execution.store._attachments import readable_params
@@ -30,6 +32,7 @@ class SearchCriteria:
     state: a status state, or `open`. NEEDS_REVIEW selects every command with an open review.
     workflows: objects that the text names exactly. Their commands come first, however old they are.
     latest_only: only the newest command of each object.
+    visible: only the commands for which it returns True.
     """
 
     tenant: str
@@ -41,6 +44,7 @@ class SearchCriteria:
     object_id: str = ""
     workflows: frozenset[str] = frozenset()
     latest_only: bool = False
+    visible: Callable[[Command | None], bool] | None = None
 
 
 def search(
@@ -91,6 +95,8 @@ def _normalize_text(text: str) -> str:
 
 
 def _matches_status(conn: Connection, row: SearchCandidate, wanted: SearchCriteria) -> bool:
+    if wanted.visible is not None and not wanted.visible(registry.find(conn, row.command_id)):
+        return False
     if wanted.latest_only:
         newest = _object_history.newest_root(conn, row.tenant, row.workflow_id)
         if newest is None or newest.command_id != row.command_id:

@@ -11,12 +11,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
+from execution.core._person import PERSON_PARAMETER
 from execution.core.states import ApprovalState, RejectionReason
 from execution.core.verdicts import PERSON
+from execution.store import registry
 from execution.store._approval_log import decided_page
 from execution.store._attachments import readable_params
 from execution.store.connection import Connection
 from execution.text.invisible_chars import escape_invisible
+from server.admin._team.visibility import ADMINISTRATOR, Viewer
 from server.agent_api.results import format_time
 from server.installation import Installation
 
@@ -35,21 +38,26 @@ _DECISIONS: Final = {
 _FORMULA_OR_NUMBER: Final = re.compile(r"[=+\-@']|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
 
 
-async def approval_rows(at: Installation, since_ms: int = 0) -> list[dict[str, Any]]:
-    """Return the rows in the order in which approval was requested."""
+async def approval_rows(at: Installation, since_ms: int = 0, viewer: Viewer = ADMINISTRATOR) -> list[dict[str, Any]]:
+    """Return the rows in the order in which approval was requested. On a shared server, they name the person."""
 
     def load_page_of_rows(after: str, conn: Connection) -> list[dict[str, Any]]:
         requests = decided_page(conn, at.tenant, since_ms=since_ms, after=after)
-        return [row for request in requests for row in _request_rows(conn, request)]
+        return [row for request in requests for row in _request_rows(conn, request, at.config.settings.team.is_shared)]
 
     rows: list[dict[str, Any]] = []
     while more := await at.store.read(partial(load_page_of_rows, rows[-1]["approval_id"] if rows else "")):
         rows += more
-    return rows
+    if viewer.sees_all:
+        return rows
+    return await at.store.read(
+        lambda conn: [row for row in rows if viewer.sees(registry.find(conn, row["command_id"]))]
+    )
 
 
-def _request_rows(conn: Connection, request: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+def _request_rows(conn: Connection, request: Mapping[str, Any], is_shared: bool) -> Iterator[dict[str, Any]]:
     plan = json.loads(readable_params(conn, request["root_id"], request["params"]) or "{}").get("plan", {})
+    person = json.loads(request["params"] or "{}").get(PERSON_PARAMETER)
     rejected = request["state"] == ApprovalState.REJECTED
     sent_back = rejected and request["error_code"] == RejectionReason.CHANGES_REQUESTED.code
     for name in request["decided_by"].split():
@@ -69,6 +77,7 @@ def _request_rows(conn: Connection, request: Mapping[str, Any]) -> Iterator[dict
             "command_id": request["root_id"],
             "approval_id": request["approval_id"],
             "content_hash": request["content_hash"],
+            **({"person": person} if is_shared else {}),
         }
 
 
@@ -81,10 +90,12 @@ def _proposer(request: Mapping[str, Any]) -> str:
 
 def as_csv(rows: Iterable[Mapping[str, Any]]) -> bytes:
     """Return UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
+    rows = list(rows)
+    columns = (*COLUMNS, "person") if rows and "person" in rows[0] else COLUMNS
     text = io.StringIO()
     writer = csv.writer(text, quoting=csv.QUOTE_ALL)
-    writer.writerow(COLUMNS)
-    writer.writerows([_escape_csv_cell(row[name]) for name in COLUMNS] for row in rows)
+    writer.writerow(columns)
+    writer.writerows([_escape_csv_cell(row[name]) for name in columns] for row in rows)
     return text.getvalue().encode("utf-8-sig")
 
 

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from execution.core._groups import link_of
+from execution.core._person import person_of
 from execution.core._undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
@@ -26,6 +27,7 @@ from execution.views._changed_objects import (
     names_to_look_up,
     normalize,
 )
+from server.admin._team.visibility import ADMINISTRATOR, Viewer
 from server.admin.lookup import find_status
 from server.installation import Installation
 from server.jobs._name_index import index_next_batch, load_progress
@@ -41,6 +43,8 @@ SCOPE: Final = (
 INCOMPLETE: Final = "Remit is still indexing the history, so changes may be missing. Search again to continue."
 _BATCHES_MAX: Final = 10
 _UNINDEXED_MAX: Final = 2_000
+_FILTERED_MAX: Final = 2_000
+"""How many writes of an object are checked for someone who may see only some of them."""
 _OBJECTS_SHOWN_MAX: Final = 3
 _LINES_SHOWN_MAX: Final = 8
 _LINE_CHARS_MAX: Final = 200
@@ -89,7 +93,9 @@ class ChangeSearch:
     is_complete: bool = True
 
 
-async def search_changes(at: Installation, text: str, *, limit: int, before: str = NEWEST) -> ChangeSearch:
+async def search_changes(
+    at: Installation, text: str, *, limit: int, before: str = NEWEST, viewer: Viewer = ADMINISTRATOR
+) -> ChangeSearch:
     """Find the writes of the object with this name, or else the recent ones whose label or values contain the text."""
     wanted = normalize(text)
     if not wanted:
@@ -98,17 +104,26 @@ async def search_changes(at: Installation, text: str, *, limit: int, before: str
         if not await index_next_batch(at):
             break
     unindexed = await at.store.read(partial(_unindexed_roots, at))
-    writes = await _writes_by_name(at, wanted, unindexed, before, limit + 1)
+    named = await _writes_by_name(at, wanted, unindexed, before, limit + 1 if viewer.sees_all else _FILTERED_MAX)
+    writes = await _visible_writes(at, viewer, named)
     if not writes:
-        writes = await _writes_by_value(at, wanted, before)
+        writes = await _visible_writes(at, viewer, await _writes_by_value(at, wanted, before))
     latest: dict[str, Write] = {}
     for write in sorted(writes, reverse=True):
         latest.setdefault(write.command_id, write)
     page = list(latest.values())[:limit]
     return ChangeSearch(
-        changes=[await _describe(at, write, wanted) for write in page],
+        changes=[await _describe(at, write, wanted, viewer) for write in page],
         older=page[-1].position if len(writes) > limit else "",
         is_complete=len(unindexed) < _UNINDEXED_MAX,
+    )
+
+
+async def _visible_writes(at: Installation, viewer: Viewer, writes: set[Write]) -> set[Write]:
+    if viewer.sees_all:
+        return writes
+    return await at.store.read(
+        lambda conn: {each for each in writes if viewer.sees(registry.find(conn, each.command_id))}
     )
 
 
@@ -156,13 +171,15 @@ def _containing(objects: Sequence[ChangedObject], wanted: str) -> list[ChangedOb
     return [each for each in objects if each.contains(wanted)]
 
 
-async def _describe(at: Installation, write: Write, wanted: str) -> FoundChange:
+async def _describe(at: Installation, write: Write, wanted: str, viewer: Viewer) -> FoundChange:
     saga, objects = await _load(at, write)
     shown, note = await asyncio.to_thread(_matching_objects, objects, wanted)
     view = await find_status(at, write.command_id)
     link = link_of(saga.root)
     plan = await find_status(at, link.group_id) if link else None
     approval = view.approval if view.approval.given or plan is None else plan.approval
+    if plan and not viewer.sees(await at.store.read(partial(registry.find, command_id=plan.command_id))):
+        plan = None
     person, person_role = await _person_behind(at, saga.root)
     return FoundChange(
         root=saga.root,
@@ -211,6 +228,8 @@ async def _person_behind(at: Installation, root: Command) -> tuple[str, str]:
     """Return the operator who asked for the command, or else whose agent it is, or else who gave the agent access."""
     if root.capability_id.startswith(PERSON):
         return root.capability_id, "asked for by"
+    if person := person_of(root):
+        return PERSON + person, "agent of"
     agent = root.principal.removeprefix("agent:").lower()
     for name, section in at.config.settings.operator.items():
         if agent in (alias.removeprefix("agent:").lower() for alias in section.aliases):

@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.store import _read_records, _reads
 from execution.store._read_records import ReadFilter
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
+from server._agent_owners import AgentOwners
+from server.admin._team.visibility import ADMINISTRATOR, Viewer
 
 if TYPE_CHECKING:
     from server.installation import Installation
@@ -21,13 +23,19 @@ _PAGE_READS: Final = 1_000
 
 
 async def recent_reads(
-    at: Installation, limit: int, *, agent: str | None = None, place: str | None = None, text: str = ""
+    at: Installation,
+    limit: int,
+    *,
+    agent: str | None = None,
+    place: str | None = None,
+    text: str = "",
+    viewer: Viewer = ADMINISTRATOR,
 ) -> list[dict[str, Any]]:
     """Return the newest reads, or those whose kept arguments contain the text."""
     principal = agent and f"agent:{agent.removeprefix('agent:')}"
     wanted = ReadFilter(tenant=at.tenant, principal=principal, place=place, text=text)
-    found = await _matching(at, wanted, limit, partial(_kept_summary, at))
-    return await at.store.read(lambda conn: [_read_json(at, _with_result(conn, read)) for read in found])
+    found = await _matching(at, wanted, limit, partial(_kept_summary, at), viewer)
+    return await at.store.read(lambda conn: _reads_json(at, [_with_result(conn, read) for read in found], conn))
 
 
 async def erasable_read_ids(at: Installation, text: str, *, agent: str | None, place: str | None) -> list[str]:
@@ -51,7 +59,8 @@ async def find_read(at: Installation, command_id: str) -> dict[str, Any] | None:
     read = await at.store.read(partial(_read_records.load_stored, command_id=command_id))
     if read is None:
         return None
-    return _read_json(at, read) | {"result": json.loads(read.as_of(at.clock.now_ms()).result or "null")}
+    (described,) = await at.store.read(partial(_reads_json, at, [read]))
+    return described | {"result": json.loads(read.as_of(at.clock.now_ms()).result or "null")}
 
 
 def describe_retention(at: Installation) -> str:
@@ -63,19 +72,44 @@ def describe_retention(at: Installation) -> str:
 
 
 async def _matching(
-    at: Installation, wanted: ReadFilter, limit: int, summary_of: Callable[[_reads.ReadRecord], _reads.ReadSummary]
+    at: Installation,
+    wanted: ReadFilter,
+    limit: int,
+    summary_of: Callable[[_reads.ReadRecord], _reads.ReadSummary],
+    viewer: Viewer = ADMINISTRATOR,
 ) -> list[_reads.ReadRecord]:
     found: list[_reads.ReadRecord] = []
     last = None
-    size = _PAGE_READS if wanted.text else min(limit, _PAGE_READS)
+    size = _PAGE_READS if wanted.text or not viewer.sees_all else min(limit, _PAGE_READS)
     while len(found) < limit:
         page = await at.store.read(partial(_read_records.page_of_reads, wanted=wanted, after=last, limit=size))
-        for last in page:
-            if _read_records.matches(last, json.loads(summary_of(last).arguments or "null"), wanted.text):
-                found.append(last)
+        visible = page if viewer.sees_all else await at.store.read(partial(_visible_reads, at, viewer, page))
+        for read in visible:
+            if _read_records.matches(read, json.loads(summary_of(read).arguments or "null"), wanted.text):
+                found.append(read)
         if len(page) < size:
             break
+        last = page[-1]
     return found[:limit]
+
+
+def _person_lookup(at: Installation, conn: Connection) -> Callable[[str, str], str]:
+    """Return a function that gives the person of an agent and a decision."""
+    return cache(partial(AgentOwners.load(at.config.settings, conn).of_agent, conn))
+
+
+def _visible_reads(
+    at: Installation, viewer: Viewer, reads: Sequence[_reads.ReadRecord], conn: Connection
+) -> list[_reads.ReadRecord]:
+    person_of = _person_lookup(at, conn)
+    return [read for read in reads if viewer.sees_read(read, person_of(read.principal, read.decision_id))]
+
+
+def _reads_json(at: Installation, reads: Sequence[_reads.ReadRecord], conn: Connection) -> list[dict[str, Any]]:
+    if not at.config.settings.team.is_shared:
+        return [_read_json(at, read) for read in reads]
+    person_of = _person_lookup(at, conn)
+    return [_read_json(at, read) | {"person": person_of(read.principal, read.decision_id) or None} for read in reads]
 
 
 def _with_result(conn: Connection, read: _reads.ReadRecord) -> _reads.ReadRecord:

@@ -36,6 +36,7 @@ def list_reads(
     Newest first. Results are kept for one hour, and `remit status ID --json` shows one. Arguments and row counts are
     kept as long as `read_arguments_days` says, which is 30 days in a new home.
     """
+    from execution.core._person import agent_with_person
     from server.admin._read_log import describe_retention, erasable_read_ids, erase_reads, recent_reads
 
     if erase and not search.strip():
@@ -63,7 +64,7 @@ def list_reads(
             (
                 one["command_id"],
                 one["at"],
-                one["agent"],
+                agent_with_person(one["agent"], one.get("person") or ""),
                 f"{one['intent']}/{one['place']}",
                 one["outcome"],
                 "" if one["rows"] is None else str(one["rows"]),

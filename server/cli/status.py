@@ -411,6 +411,7 @@ def _brief_status_json(view: CommandView) -> dict[str, Any]:
         "live": view.live,
         "principal": view.principal,
         "proposed_by": view.proposed_by,
+        **({"person": view.person} if view.person else {}),
         "created_at_ms": view.created_at_ms,
     }
 

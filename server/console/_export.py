@@ -14,13 +14,13 @@ from server.console.rendering import OperatorRequest
 async def approvals_csv(visit: OperatorRequest) -> Response:
     """Serve the rows of `remit approvals --csv`."""
     return _download_response(
-        "approvals.csv", "text/csv", await asyncio.to_thread(as_csv, await approval_rows(visit.at))
+        "approvals.csv", "text/csv", await asyncio.to_thread(as_csv, await approval_rows(visit.at, viewer=visit.viewer))
     )
 
 
 async def approvals_json(visit: OperatorRequest) -> Response:
     """Serve the rows of `remit approvals --json`."""
-    content = await asyncio.to_thread(json.dumps, {"approvals": await approval_rows(visit.at)})
+    content = await asyncio.to_thread(json.dumps, {"approvals": await approval_rows(visit.at, viewer=visit.viewer)})
     return _download_response("approvals.json", "application/json", content.encode())
 
 

@@ -100,7 +100,7 @@ async def _matching_changes(visit: OperatorRequest, chosen: Mapping[str, str], z
     start = parse_cursor(visit.request.query_params.get("before", "")) or _end_of_day(chosen["until"], zone)
     if start is not None and start.command_id.isprintable():
         before = _name_index.Write(start.created_at_ms, start.command_id).position
-    found = await search_changes(visit.at, chosen["q"], limit=CHANGES_MAX, before=before)
+    found = await search_changes(visit.at, chosen["q"], limit=CHANGES_MAX, before=before, viewer=visit.viewer)
     return replace(found, changes=[each for each in found.changes if _passes_filters(each, chosen)])
 
 
@@ -125,6 +125,7 @@ async def _matching_jobs(
         text=chosen["q"],
         object_kind=chosen["kind"],
         principal=_principal(chosen["agent"]),
+        visible=None if visit.viewer.sees_all else visit.viewer.sees,
     )
     jobs: list[tuple[Command, CommandView]] = []
     for _ in range(BATCHES_MAX):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -12,6 +13,7 @@ from starlette.responses import Response
 
 from capabilities._passkeys import BATCH_MAX
 from execution.core._readiness import ReadinessState
+from execution.policy.restrictions import ITSELF
 from execution.proposal import CommandView
 from execution.store import authority
 from execution.store._attention import WaitingRequest, versions_of
@@ -21,6 +23,7 @@ from server.admin._server_problems import server_problems
 from server.console._loosening import load_loosening
 from server.console._queue import queue_items
 from server.console._undo import undo_offer
+from server.console._visibility import can_see
 from server.console.pending import cleared_cookie_name, load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs.outages import current_outages
@@ -38,7 +41,12 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     frozen = await active_restrictions(visit)
     loosened = await load_loosening(visit)
     broken = await at.store.read(partial(server_problems, at))
-    command_ids = [*needs.command_ids, *visit.session.decided]
+    if not visit.viewer.sees_all:  # these notices can be about any system or person
+        outages, ending, broken = [], [], []
+        frozen = [each for each in frozen if each.scope == authority.FROZEN_ALL]
+        loosened = replace(loosened, notices=())
+    decided = [each for each in visit.session.decided if await can_see(visit, each)]
+    command_ids = [*needs.command_ids, *needs.own, *decided]
     versions = await at.store.read(lambda conn: versions_of(conn, [*command_ids, *(row.command_id for row in listed)]))
     state = (needs, versions, frozen, [each.system for each in outages], len(ending), visit.now_ms // _REDRAW_MS)
     digest = hashlib.sha256(repr((state, loosened, broken)).encode()).hexdigest()[:16]
@@ -56,7 +64,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         unlisted=unlisted,
         views=views,
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
-        decided=[each for each in visit.session.decided if each not in elsewhere],
+        decided=[each for each in decided if each not in elsewhere],
         ending=ending,
         frozen=frozen,
         loosened=loosened,
@@ -81,9 +89,10 @@ async def _undoable(visit: OperatorRequest, views: Sequence[CommandView]) -> set
 
 
 async def active_restrictions(visit: OperatorRequest) -> list[authority.Restriction]:
-    """Return active restrictions, excluding holds on single commands."""
+    """Return active restrictions, excluding holds on single commands and the tokens of removed people."""
     found = await visit.at.store.read(authority.restrictions)
-    return [restriction for restriction in found if not restriction.scope.startswith("freeze:command:")]
+    kept = (each for each in found if not (each.by == ITSELF and each.scope.startswith("revoked:token:")))
+    return [restriction for restriction in kept if not restriction.scope.startswith("freeze:command:")]
 
 
 def _share_rows(waiting: Sequence[WaitingRequest]) -> list[WaitingRequest]:

@@ -26,6 +26,7 @@ from server.admin._plan_screen import PlanApprovalScreen
 from server.admin._revisions import compare_with_rejected
 from server.admin._selection import Selection
 from server.console._change import Change, change_of
+from server.console._visibility import can_see, without_hidden_commands
 from server.console.pending import load_attention
 from server.console.rendering import OperatorRequest
 from server.console.wording import quoted_title
@@ -110,6 +111,7 @@ async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> lis
 
 
 async def _queue_item(visit: OperatorRequest, shown: approvals.RequestScreen) -> QueueItem:
+    shown = await without_hidden_commands(visit, shown)
     change = await change_shown(shown)
     message = base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator))
     return QueueItem(
@@ -148,7 +150,7 @@ async def selected_views(
     views = []
     for command_id in selected:
         view = await visit.at.status.view(command_id)
-        if view is None or view.command_id != command_id:
+        if view is None or view.command_id != command_id or not await can_see(visit, command_id):
             raise CommandFailed("unknown_command", "A selected proposal does not exist.", "Reload the page.")
         views.append(view)
     return sorted(views, key=lambda view: (view.created_at_ms, view.command_id))

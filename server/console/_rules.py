@@ -45,7 +45,8 @@ async def rules_page(visit: OperatorRequest) -> Response:
     """List the approval rules and their usage, newest first."""
     views = (await approval_rules.list_rules(visit.at))[::-1]
     revocable = [each for each in views if approval_rules.may_revoke(visit.at, visit.operator, each.rule)]
-    return render_page("rules.html", visit, rules=views, revocable=revocable)
+    shown = views if visit.viewer.sees_all else revocable
+    return render_page("rules.html", visit, rules=shown, revocable=revocable)
 
 
 class RuleForms:

@@ -30,8 +30,10 @@ from server.console import _enrollment, _export, _pictures, _queue, _rejections,
 from server.console._access import AccessPages
 from server.console._all_changes import all_changes_csv, all_changes_page
 from server.console._inbox import inbox_page
+from server.console._own_proposals import withdraw_proposal
 from server.console._rules import RuleForms
 from server.console._undo import request_undo
+from server.console._visibility import check_route
 from server.console.consent import ConsentPages
 from server.console.login import (
     ATTEMPTS_MAX,
@@ -119,6 +121,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/queue", door.guard_page(inbox_page), methods=["GET"]),
         Route("/queue", door.guard_form(_queue.approve_selection), methods=["POST"]),
         Route("/undo/{command_id}", door.guard_form(request_undo), methods=["POST"]),
+        Route("/withdrawals/{command_id}", door.guard_form(withdraw_proposal), methods=["POST"]),
         Route("/rejections", door.guard_form(_rejections.prepare_rejections), methods=["POST"]),
         Route("/rejections/{act_id}", door.guard_page(_rejections.rejections_page), methods=["GET"]),
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),
@@ -198,6 +201,7 @@ class SessionGuard:
             if not request.url.path.startswith(_WITHOUT_COUNT) and show not in (inbox_page, pages.overview_page):
                 visit = replace(visit, waiting=(await load_attention(visit)).count)
             try:
+                await check_route(visit)
                 return await show(visit)
             except CommandFailed as error:
                 return render_page("missing.html", visit, 404, said=error.message)
@@ -218,6 +222,7 @@ class SessionGuard:
             if any(lacks_user_verification(value) for name, value in form.items() if name.startswith("signature")):
                 return _error_response(409, "bad_signature", _NOT_VERIFIED)
             try:
+                await check_route(visit)
                 go = await deed(visit, form)
             except CommandFailed as error:
                 log.info("%s was refused: %s", visit.session.operator, error.code)
@@ -240,6 +245,7 @@ class SessionGuard:
             if not hmac.compare_digest(request.headers.get("x-csrf", "").encode(), visit.session.csrf.encode()):
                 raise _forbidden_error("foreign_form")
             try:
+                await check_route(visit)
                 return json_response(200, await handler(visit))
             except CommandFailed as error:
                 return _error_response(409, error.code, f"{error.message} {signing.console_advice(error)}".strip())

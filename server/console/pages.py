@@ -15,8 +15,9 @@ from starlette.responses import RedirectResponse, Response
 
 from execution.admission.history import load_object_state
 from execution.core._groups import link_of
+from execution.core._person import person_of
 from execution.core._undo import undoes
-from execution.core.command import Command, Review
+from execution.core.command import Command, Review, SagaState
 from execution.core.kinds import kind_of
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.proposal import CommandView
@@ -33,6 +34,7 @@ from server.admin._read_log import describe_retention, recent_reads
 from server.admin._recheck import recheck_diff
 from server.admin._revisions import RevisionComparison, compare_with_rejected
 from server.admin._similar_calls import similar_calls
+from server.admin._team.self_approval import possible_approvers
 from server.admin.apply_act import freeze_scopes
 from server.admin.diff import GONE, edited_fields, read_text
 from server.admin.event_text import format_value
@@ -46,11 +48,14 @@ from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
 from server.console._overlap import overtaken
+from server.console._own_proposals import obstacle_to_withdrawal
+from server.console._people import people_page
 from server.console._queue import calls_shown, change_shown, sequence_of
 from server.console._rules import rules_page
 from server.console._rulings import Answer, answers_of, name_the_call, question_of
 from server.console._systems import systems_page as systems_page
 from server.console._undo import undo_offer, undo_outlook, undone_call
+from server.console._visibility import without_hidden_commands
 from server.console.pending import load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.console.timeline import passed_checks, timeline_of
@@ -113,6 +118,7 @@ async def _search_results(visit: OperatorRequest, *, latest_only: bool) -> dict[
         object_id=chosen["article"],
         workflows=frozenset(workflows_named(at, key) if key else ()),
         latest_only=latest_only,
+        visible=None if visit.viewer.sees_all else visit.viewer.sees,
     )
     found, older = await at.store.read(
         lambda conn: search(conn, wanted, LISTED_MAX, parse_cursor(query.get("after", "")))
@@ -142,6 +148,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         stored=await stored_values(visit.at, saga),
         view=view,
         saga=saga,
+        approvers=_offered_approvers(visit, saga),
         timeline=timeline,
         passed=passed_checks(saga, timeline),
         technical=approvals.FOR_MACHINES,
@@ -165,6 +172,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         await recheck_diff(visit.at, shown.saga.root, OPERATOR + visit.operator, wait=visit.active)
         notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms))
         shown = replace(shown, notes=notes)
+    shown = await without_hidden_commands(visit, shown)
     version = f"{shown.approval.approval_id} {view.state} {len(view.approval.given)}"
     news = {"version": version, "shown": shown, "failed": await _failed_decisions(visit)}
     if not visit.active:
@@ -197,8 +205,15 @@ async def approval_page(visit: OperatorRequest) -> Response:
         statement=statement.decode(),
         message=signing.approval_message(statement),
         may=_allowed_actions(visit),
-        approvers=approvers_for(visit.at.config.settings, shown.saga.root),
+        approvers=_offered_approvers(visit, shown.saga),
+        can_withdraw=obstacle_to_withdrawal(visit, shown.saga) is None,
     )
+
+
+def _offered_approvers(visit: OperatorRequest, saga: SagaState) -> tuple[str, ...]:
+    """Return who gets the buttons to decide. A command's own person gets one to withdraw it instead."""
+    settings = visit.at.config.settings
+    return possible_approvers(settings, saga) if person_of(saga.root) else approvers_for(settings, saga.root)
 
 
 async def _failed_decisions(visit: OperatorRequest) -> list[CommandView]:
@@ -321,9 +336,9 @@ async def freezes_page(visit: OperatorRequest) -> Response:
 async def actions_page(visit: OperatorRequest) -> Response:
     """List operator actions with their signature checks, and the reads of agents."""
     believed = known_operators(visit.at.config.settings)
-    acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX))
+    acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX)) if visit.viewer.sees_all else ()
     search = visit.request.query_params.get("q", "").strip()[:QUERY_CHARS_MAX]
-    reads = await recent_reads(visit.at, ACTS_MAX, text=search)
+    reads = await recent_reads(visit.at, ACTS_MAX, text=search, viewer=visit.viewer)
     subjects = await load_views(visit, [act.subject for act in acts if act.subject.startswith("cmd_")][:LISTED_MAX])
     titles = {view.command_id: view.short_title for view in subjects}
     return render_page(
@@ -370,6 +385,7 @@ PAGES: Final[Mapping[str, Page]] = MappingProxyType(
         "/systems": systems_page,
         "/freezes": freezes_page,
         "/rules": rules_page,
+        "/people": people_page,
         "/acts": actions_page,
         "/sign/{act_id}": signing.confirmation_page,
     }

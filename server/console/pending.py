@@ -7,20 +7,21 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
-from execution.core._groups import link_of
+from execution.core._groups import GROUP, link_of
+from execution.core._person import person_of
 from execution.core.states import Blocker, ReviewKind
-from execution.policy.approvers import is_proposer
 from execution.store import _attention, pending, registry
 from execution.store._attention import WaitingRequest
 from execution.store._readiness import stuck_jobs
 from execution.store.connection import Connection
 from execution.store.pending import ReviewItem
 from execution.store.registry import RootFilter
+from server.admin._team.self_approval import possible_approvers
 from server.admin.signing import OPERATOR
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.jobs.digest import ALIKE_SHOWN
-from server.operators import approvers_for, known_operators
+from server.operators import approvers_for
 
 LISTED_MAX: Final = 100
 OVERDUE_MS: Final = 60_000
@@ -34,6 +35,7 @@ class Attention:
     """What one operator can act on. A command is in at most one of the lists of IDs.
 
     `more_reviews` counts similar reviews that are not listed, and `for_others` what only other operators can act on.
+    `own` lists the proposals of this person's agents that wait for someone else. They are not counted.
     """
 
     proposals: list[WaitingRequest]
@@ -44,6 +46,7 @@ class Attention:
     held: list[str]
     stalled: list[str]
     for_others: int
+    own: Sequence[str] = ()
 
     @property
     def command_ids(self) -> list[str]:
@@ -103,6 +106,8 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     failed_ids = _attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
     failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit))
     failed = (registry.find(conn, command_id) for command_id in dict.fromkeys(failed_ids))
+    own = _own_proposals(visit, conn, unheld, proposals)
+    for_others = len(unheld) - len(proposals) - len(own) + len(sampled) - len(reviews) + unsampled - more_reviews
     return Attention(
         proposals=proposals,
         reviews=reviews,
@@ -111,8 +116,19 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         held=unlisted([root.command_id for root in stopped]),
         stalled=unlisted([due.root_id for due in overdue]),
         failed=unlisted([root.command_id for root in failed if root and link_of(root) is None]),  # its plan is listed
-        for_others=len(unheld) - len(proposals) + len(sampled) - len(reviews) + unsampled - more_reviews,
+        for_others=for_others if visit.viewer.sees_all else 0,
+        own=own,
     )
+
+
+def _own_proposals(
+    visit: OperatorRequest, conn: Connection, waiting: list[WaitingRequest], approvable: list[WaitingRequest]
+) -> list[str]:
+    if not visit.at.config.settings.team.is_shared:
+        return []
+    listed = {each.command_id for each in approvable}
+    roots = (registry.find(conn, each.command_id) for each in waiting if each.command_id not in listed)
+    return [root.command_id for root in roots if root and person_of(root) == visit.operator][:LISTED_MAX]
 
 
 def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
@@ -128,13 +144,13 @@ def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
 def _approvable(visit: OperatorRequest, conn: Connection, waiting: list[WaitingRequest]) -> list[WaitingRequest]:
     """Keep what the operator may approve and has not approved. One token's calls of one tool share that answer."""
     settings, name = visit.at.config.settings, OPERATOR + visit.operator
-    names = (name, *known_operators(settings)[name].aliases)
     allowed: dict[tuple[str, ...], bool] = {}
     found = []
     for each in waiting:
-        if (key := (each.command_type, each.site, each.principal, each.capability_id)) not in allowed:
-            saga = registry.load_saga(conn, each.command_id)
-            allowed[key] = visit.operator in approvers_for(settings, saga.root) and not is_proposer(saga, names)
+        # Plans share a type, but each has its own systems.
+        kind = each.command_id if each.command_type == GROUP else each.command_type
+        if (key := (kind, each.site, each.principal, each.capability_id)) not in allowed:
+            allowed[key] = visit.operator in possible_approvers(settings, registry.load_saga(conn, each.command_id))
         if allowed[key] and name not in (each.decided_by or "").split():
             found.append(each)
     return found

@@ -15,10 +15,12 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
+from execution.core._person import agent_with_person, person_of
 from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
 from server.admin._call_summary import summarize_call
+from server.admin._team.visibility import Viewer
 from server.admin.event_text import event_summary
 from server.console import _times, wording
 from server.console._call_tables import with_tables
@@ -53,6 +55,11 @@ class OperatorRequest:
     def operator(self) -> str:
         """The operator's name."""
         return self.session.operator
+
+    @property
+    def viewer(self) -> Viewer:
+        """What the operator may see."""
+        return Viewer.named(self.at.config.settings, self.operator)
 
     @property
     def now_ms(self) -> int:
@@ -116,4 +123,6 @@ _TEMPLATES.globals |= {
     "condition": describe_outage,
     "explain": explain_transport_error,
     "gist": event_summary,
+    "person_of": person_of,
+    "agent_with_person": agent_with_person,
 }

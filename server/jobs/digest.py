@@ -15,9 +15,10 @@ from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
 from capabilities.issuer import RiskClass
+from execution.core._person import agent_with_person, person_of
 from execution.core.events import canonical
 from execution.ports.alerts import Alert, Notifier
-from execution.store import pending, periodic_jobs, token_replays
+from execution.store import pending, periodic_jobs, registry, token_replays
 from execution.store.connection import Connection
 from execution.store.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.errors import StoreError
@@ -142,7 +143,7 @@ def _pending_work_alert(conn: Connection, settings: Settings, after_ms: int, unt
     if not fresh:
         return None
     summary = f"{every} {'approval or review' if every == 1 else 'approvals or reviews'} waiting, {fresh} new"
-    lines = tuple(_format_group(group, settings) for group in groups)
+    lines = tuple(_format_group(conn, group, settings) for group in groups)
     pages, changes = _new_items(conn, settings.gateway.tenant, after_ms)
     shown = changes if settings.alerts.titles else ()
     return Alert(kind="questions.open", summary=summary, lines=lines, pages=pages, changes=shown), until_ms
@@ -176,8 +177,10 @@ def _interval_ms(conn: Connection, settings: Settings, name: str, now_ms: int) -
     return int(settings.alerts.every_min * 60_000)
 
 
-def _format_group(group: PendingGroup, settings: Settings) -> str:
-    proposed = f"{group.intent} on {group.site} by {group.principal} under {group.decision_id}"
+def _format_group(conn: Connection, group: PendingGroup, settings: Settings) -> str:
+    example = registry.find(conn, group.example) if settings.team.is_shared else None
+    agent = agent_with_person(group.principal, person_of(example) if example else "")
+    proposed = f"{group.intent} on {group.site} by {agent} under {group.decision_id}"
     about = proposed if group.example else f"on {group.site}"
     since = format_timestamp(group.oldest_ms)
     return f"{group.count} × {group.asked}: {about}, since {since}. {suggested_command(group, settings)}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import typer
 
-from server.cli._people import change, confirm, invite, remove, rules, self_approval
+from server.cli._people import change, confirm, invite, ls, remove, rules, self_approval
 from server.cli.help_text import new_command_group
 
 people = new_command_group("Invite and manage the people on a shared server.")
@@ -12,6 +12,7 @@ people.command("invite")(invite.invite)
 people.command("confirm")(confirm.confirm)
 people.command("set")(change.change)
 people.command("rules")(rules.rules)
+people.command("ls")(ls.ls)
 people.command("remove")(remove.remove)
 people.command("self-approval")(self_approval.self_approval)
 

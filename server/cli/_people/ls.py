@@ -1,0 +1,35 @@
+"""`remit people ls`."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final
+
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, render_table, text_line
+
+if TYPE_CHECKING:
+    from server.admin._team.directory import Person
+    from server.installation import Installation
+
+_HEADS: Final = ("person", "state", "uses agents on", "approves on", "other roles", "agents")
+
+
+def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """List people, what they can do, and their agents."""
+    from server.admin._team.directory import list_people
+    from server.admin._team.self_approval import describe_policy
+
+    async def run_ls(at: Installation) -> None:
+        people, settings = await list_people(at), at.config.settings
+        data = {"people": list(map(asdict, people)), "self_approval": list(settings.team.self_approval)}
+        table = render_table(_HEADS, map(_row, people))
+        Output(as_json).show(data, table, text_line(""), text_line(describe_policy(settings)))
+
+    with_installation(home, run_ls)
+
+
+def _row(person: Person) -> list[str]:
+    other_roles = ", ".join(role for role in person.roles if role not in ("use", "approve"))
+    cells = (person.name, person.state, person.uses, person.approves, other_roles, ", ".join(person.agents))
+    return [cell or "-" for cell in cells]

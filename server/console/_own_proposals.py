@@ -1,0 +1,38 @@
+"""Lets a person withdraw what their own agent proposed. The agent could do that too, so it needs no signature."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from execution.core._agent_withdrawal import withdrawal_obstacle
+from execution.core._person import person_of
+from execution.core.command import SagaState
+from server.admin.approvals import explain_refusals
+from server.admin.lookup import saga_of
+from server.admin.signing import OPERATOR
+from server.console.rendering import OperatorRequest
+from server.exits import CommandFailed
+
+
+def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | None:
+    """Return why the person cannot withdraw the command, or None if they can."""
+    root = saga.root
+    if person_of(root) != visit.operator:
+        return "It was not proposed by your agent."
+    if root.is_terminal:
+        return "It has already ended."
+    if root.capability_id == OPERATOR + visit.operator and not any(each.given for each in saga.approvals):
+        return None  # an undo or repeat that they asked for themselves
+    return withdrawal_obstacle(saga, root.principal)
+
+
+async def withdraw_proposal(visit: OperatorRequest, _: Mapping[str, str]) -> str:
+    """Cancel the proposal, and open its status."""
+    saga = await saga_of(visit.at, visit.request.path_params["command_id"])
+    if obstacle := obstacle_to_withdrawal(visit, saga):
+        raise CommandFailed("not_withdrawn", f"Nothing was withdrawn. {obstacle}")
+    async with explain_refusals():
+        reason = f"withdrawn by {visit.operator}"
+        await visit.at.operations().cancel(saga.root.command_id, operator=OPERATOR + visit.operator, reason=reason)
+    visit.session.told = "The proposal is withdrawn."
+    return f"/commands/{saga.root.command_id}"

@@ -1,0 +1,75 @@
+"""Keeps people who may see only some commands away from the others.
+
+A route is closed to them unless it is listed here. List a new one only if it filters what it shows by `visit.viewer`,
+or shows only the command or review in its path. A form must still check the person's role.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Final
+
+from starlette.routing import compile_path
+
+from execution.store import pending, registry
+from execution.store.connection import Connection
+from server.admin.approvals import RequestScreen
+from server.configuration.roles import OperatorRole
+from server.console.rendering import OperatorRequest
+from server.exits import CommandFailed
+
+_FOR_EVERYONE: Final = (
+    *("/", "/queue", "/history", "/commands", "/objects", "/articles", "/acts", "/approvals.csv", "/approvals.json"),
+    *("/people", "/passkeys", "/passkeys/only", "/connect", "/connect/{decision_id}"),
+    *("/commands/{command_id}", "/commands/{command_id}/changes", "/commands/{command_id}/changes.csv"),
+    *("/approvals/{command_id}", "/previews/{command_id}", "/pictures/{command_id}", "/withdrawals/{command_id}"),
+    "/reviews/{review_id}",
+)
+_FOR_APPROVERS: Final = (
+    *("/sign/{act_id}", "/rejections", "/rejections/{act_id}", "/rules", "/rules/{act_id}", "/undo/{command_id}"),
+    *("/approvals/{command_id}/similar", "/approvals/{command_id}/similar/{act_id}"),
+)
+_PATTERNS: Final = {route: compile_path(route)[0] for route in (*_FOR_EVERYONE, *_FOR_APPROVERS)}
+_COMMAND_ID: Final = re.compile(r"cmd_\w+")
+
+
+async def check_route(visit: OperatorRequest) -> None:
+    """Raise CommandFailed unless the person may use this route, and see the command or review that it names."""
+    if visit.viewer.sees_all:
+        return
+    is_approver = OperatorRole.APPROVE in visit.at.config.settings.operator[visit.operator].roles
+    routes = (*_FOR_EVERYONE, *_FOR_APPROVERS) if is_approver else _FOR_EVERYONE
+    is_listed = any(_PATTERNS[route].fullmatch(visit.request.scope["path"]) for route in routes)
+    if not is_listed or not await visit.at.store.read(lambda conn: _sees_subject(visit, conn)):
+        raise CommandFailed("not_found", "This page does not exist, or is outside your roles and systems.")
+
+
+async def can_see(visit: OperatorRequest, command_id: str) -> bool:
+    """Whether the person may see this command."""
+    return visit.viewer.sees_all or await visit.at.store.read(lambda conn: _sees_command(visit, conn, command_id))
+
+
+async def without_hidden_commands(visit: OperatorRequest, shown: RequestScreen) -> RequestScreen:
+    """Leave out the recent calls and the notes that name commands which the person may not see."""
+    if visit.viewer.sees_all:
+        return shown
+    notes = []
+    for note in shown.notes:
+        visible = [await can_see(visit, each) for each in _COMMAND_ID.findall(note)]
+        notes.append(note if all(visible) else "Another proposal, which you cannot see, may change the same object.")
+    recent = [each for each in shown.recent if await can_see(visit, each.command_id)]
+    return replace(shown, notes=tuple(dict.fromkeys(notes)), recent=tuple(recent))
+
+
+def _sees_subject(visit: OperatorRequest, conn: Connection) -> bool:
+    named = visit.request.path_params
+    if "review_id" in named:
+        review = pending.find_review(conn, named["review_id"]) if named["review_id"].isprintable() else None
+        return review is not None and _sees_command(visit, conn, review.root_id)
+    return "command_id" not in named or _sees_command(visit, conn, named["command_id"])
+
+
+def _sees_command(visit: OperatorRequest, conn: Connection, command_id: str) -> bool:
+    found = registry.find(conn, command_id) if _COMMAND_ID.fullmatch(command_id) else None
+    return found is not None and visit.viewer.sees(registry.find(conn, found.root_id))
