@@ -90,7 +90,7 @@ def invite(
             return
         print(f"Send this link to {name}. It works once, until {until}.\n\n  {invitation.url}\n")
         print(with_home(f"When {name} sends you their code, run `remit operator confirm {name} CODE`.", home))
-        if section:
+        if section and not settings.team.is_shared:
             output.note("Every operator can read all commands, including those that they cannot approve.")
         if settings.console.public_url is None:
             output.note("This link works only on this machine. Other devices need HTTPS and [console] public_url.")

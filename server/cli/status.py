@@ -64,6 +64,7 @@ def status(
         archive = await archive_of_saga(at, view.command_id)
         data = (
             status_json(view)
+            | ({"person": view.person} if view.person else {})
             | ({"archive": archive} if archive else {})
             | await _write_bundle_if_requested(at, view, bundle, with_content=with_content)
         )

@@ -105,4 +105,6 @@ def _logins(section: OperatorSection) -> tuple[str, ...]:
     logins = ["key file"] if section.key else []
     if count := len(section.passkeys):
         logins.append("passkey" if count == 1 else f"{count} passkeys")
+    if section.sso is not None:
+        logins.append("single sign-on")
     return tuple(logins)
