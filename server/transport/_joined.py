@@ -70,7 +70,8 @@ class JoinedSignIn(StoredSignIn):
         await self.save(sign_in)
         if previous is None:
             return
-        request = HttpSystem(origin_of(previous.token_url), bounds=Bounds(), network=self._network).write(
+        issuer = HttpSystem(origin_of(previous.token_url), bounds=Bounds(), headers={}, network=self._network)
+        request = issuer.write(
             "POST",
             "/revoke",
             urlencode({**previous.form, "token": previous.refresh_token}).encode(),
