@@ -160,7 +160,7 @@ async def _end_everything(at: Installation, name: str, reason: str, ended: Ended
             if await at.store.read(partial(_requester, owners, saga.root)) == name:
                 await _cancel(at, root_id, reason, ended)
             elif _has_unused_approval(saga, name):
-                await _withdraw_approval(at, root_id, name, reason, ended)
+                await _withdraw_approval(at, root_id, reason, ended)
 
 
 def _end_authority(at: Installation, name: str, reason: str, conn: Connection) -> Ended:
@@ -258,7 +258,7 @@ def _has_unused_approval(saga: SagaState, name: str) -> bool:
     return saga.root.phase is Phase.PRE_PIVOT and approval is not None and PERSON + name in dict(approval.given)
 
 
-async def _withdraw_approval(at: Installation, root_id: str, name: str, reason: str, ended: Ended) -> None:
+async def _withdraw_approval(at: Installation, root_id: str, reason: str, ended: Ended) -> None:
     with suppress(OperationRefused):  # a worker has just voided the approval, or will at the fence
-        await at.operations().unapprove(root_id, operator=PERSON + name, reason=reason)
+        await at.operations().unapprove(root_id, operator=ITSELF, reason=reason)
         ended.approvals.append(root_id)

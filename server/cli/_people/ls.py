@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from server.admin._team.directory import Person
     from server.installation import Installation
 
-_HEADS: Final = ("person", "state", "uses agents on", "approves on", "other roles", "agents")
+_HEADS: Final = ("person", "state", "connects agents on", "approves on", "other roles", "agents")
 
 
 def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:

@@ -112,5 +112,5 @@ async def test_the_list_of_people_says_who_can_do_what(team):
         ["olivia", "active", "all systems", "all systems", ["writer"]],
         ["eve", "invited", "shop", "shop", []],
     ]
-    assert "carla Uses agents no Approves on crm" in text(await (await team.console("ben")).get("/people"))
+    assert "carla Connects agents no Approves on crm" in text(await (await team.console("ben")).get("/people"))
     assert "carla" not in text(await (await team.console("dan")).get("/people"))

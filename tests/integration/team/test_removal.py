@@ -2,6 +2,7 @@
 
 import pytest
 
+from execution.store import schema
 from execution.store.errors import StoreError
 from server.admin._team import removal
 from tests.integration.team.conftest import PEOPLE, editing, in_both, rename, running_team
@@ -101,3 +102,24 @@ async def test_an_agent_is_refused_only_while_its_person_has_no_role(team):
         with editing(team.desk) as settings:
             settings["operator"]["ann"]["roles"] = roles
         assert (await agent.read("shop_sql", sql=QUERY)).get("code") == code
+
+
+async def test_removing_an_administrator_names_the_access_that_they_signed_for_others(team):
+    agent = await team.agent("ann.codex")
+    status = await agent.propose("shop_sql", rename("x"))
+    with editing(team.desk) as settings:
+        settings["operator"]["ben"]["roles"] = ["issue", "approve"]
+    ended = (await team.run("people", "remove", "olivia")).document["ended"]
+    assert (ended["agents"], ended["unsigned_agents"], ended["proposals"]) == (["writer"], ["ann.codex"], [])
+    assert await team.approve("ben", status) is None
+    assert (await agent.ended(status))["state"] == "SUCCESS"
+
+
+async def test_an_agent_whose_decision_is_not_in_the_journal_is_revoked_by_name(team):
+    agent, other = await team.agent("nightly"), await team.agent("stranger")
+    await team.at.store.transact(lambda conn: conn.execute(schema.DECISIONS.delete()))
+    for each in (agent, other):
+        assert "code" not in await each.read("shop_sql", sql=QUERY)
+    assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["nightly"]
+    assert (await agent.read("shop_sql", sql=QUERY))["code"] == "revoked"
+    assert "code" not in await other.read("shop_sql", sql=QUERY)

@@ -47,6 +47,7 @@ async def test_a_rule_approves_only_other_peoples_agents(team):
 async def test_a_plan_needs_self_approval_on_all_its_systems(team):
     agent = await team.agent("ann.codex")
     plan = await agent.plan(*in_both("x"))
+    assert "your approval" not in plan["say_to_user"]
     assert (await team.desk.asks("people", "self-approval", "shop", "nope")).error == "unknown_system"
     await team.run("people", "self-approval", "shop")
     assert await team.approve("ann", plan) == "own_agent"
