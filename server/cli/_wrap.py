@@ -82,7 +82,7 @@ _FromOption = Annotated[
 
 _DatabaseOption = Annotated[
     str | None,
-    typer.Option(metavar="URL_OR_FILE", help="Connect to PostgreSQL as the tables' owner, or to a SQLite file."),
+    typer.Option(metavar="URL_OR_FILE", help="A PostgreSQL, MySQL or MariaDB owner's URL, or a SQLite file."),
 ]
 _LeaveOutOption = Annotated[
     Words, typer.Option(metavar="NAME", help="With --database: a schema, table or TABLE.COLUMN to hide. Repeatable.")
