@@ -89,8 +89,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "rate_limited": "Too many calls. Retry after `retry_after_s` seconds.",
         "idempotency_conflict": "This version was already proposed with different values (see `differing`). A change "
         "needs a higher version; identical values return the existing command.",
-        "already_proposed": "Another agent or an operator already proposed this version. A change needs a higher "
-        "version.",
+        "already_proposed": "Another agent or an operator already proposed this, so nothing was added. Tell the "
+        "user. If the tool takes a version, a change needs a higher one.",
         "stale_version": "The same or a higher version already exists. A change needs a higher version.",
         "already_opened": "This service was already opened for the application version in `actual`. Tell the user.",
         "earlier_version_in_doubt": "It is not known yet whether the previous version took effect. Query its "

@@ -370,7 +370,8 @@ def _tool_refusal_code(response: GatewayResponse) -> str | None:
     match response.document:
         case {"result": {"isError": True, "structuredContent": {"code": str(code), "fix": str()}}}:
             return code
-    return None
+        case _:
+            return None
 
 
 def _awaits_renewal(result: mcp_types.CallToolResult | Task) -> bool:

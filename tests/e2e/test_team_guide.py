@@ -1,0 +1,226 @@
+"""Follows "Set up Remit for a team", with nginx, Chromium, passkeys and the MCP SDK's client."""
+
+import asyncio
+import json
+import os
+import re
+import shlex
+import sqlite3
+import sys
+from contextlib import ExitStack, closing
+
+import pytest
+from mcp.client.client import Client
+from mcp.client.stdio import StdioServerParameters, stdio_client
+
+from tests.browser import browser, missing_browser
+from tests.conftest import unavailable
+from tests.desk import Desk
+from tests.repo.tree import text
+from tests.testbeds.child import Child
+from tests.testbeds.shared_server import shared_server
+
+pytestmark = pytest.mark.services
+READ = "query_shop_sql", {"arguments": {"sql": "SELECT name FROM customer"}}
+
+
+def documented(start):
+    """Return the arguments of the guide's command that starts like this."""
+    return shlex.split(re.search(rf"^remit ({start}.*)", text("docs/guides/team.md"), re.M)[1])
+
+
+def credit_proposal(amount):
+    statement = {"sql": f"UPDATE customer SET credit = credit + {amount} WHERE id = 1", "rows": 1}
+    return "propose_shop_sql", {"arguments": {"title": "Give credit", "statements": [statement]}, "wait_seconds": 0}
+
+
+class Laptop:
+    """A colleague's computer, which has a browser with a passkey device, and no Remit home."""
+
+    def __init__(self, folder, server, stack):
+        folder.mkdir()
+        self.folder, self.server, self.stack = folder, server, stack
+        self.env = {"PATH": os.environ["PATH"], "HOME": str(folder)}
+        self.window = stack.enter_context(browser(folder / "profile", "--ignore-certificate-errors"))
+        stack.enter_context(self.window.authenticator())
+
+    def start_joining(self, command):
+        log = self.folder / "join.log"
+        log.write_text("")
+        self.joining = Child([sys.executable, "-m", *shlex.split(command)], log, env=self.env)
+        self.stack.callback(self.joining.stop)
+        self.joining.wait_for(lambda: re.search(r"^https://\S+\n", log.read_text(), re.M))
+        self.window.open(re.search(r"^https://\S+", log.read_text(), re.M)[0])
+
+    def create_passkey(self):
+        self.window.click("#invited:not([hidden]) button")
+        return self.window.text("#joined:not([hidden]) #code")
+
+    def log_in(self):
+        self.window.click("#passkey-login button")
+
+    def connect(self):
+        assert self.window.text("#agent") == f"{self.folder.name}.claude-code"
+        assert self.window.text("fieldset .option") == "shop"
+        self.window.picture(self.folder / "consent.png")
+        self.window.click("#connect")
+        assert self.joining.wait(120) == 0, self.joining.log.read_text()
+
+    def client(self):
+        entry = json.loads((self.folder / ".claude.json").read_text())["mcpServers"]["remit"]
+        return Client(stdio_client(StdioServerParameters(**entry, env=self.env)))
+
+    @property
+    def sign_in_file(self):
+        (file,) = self.folder.glob(".local/state/remit/sign-ins/claude-code-*.json")
+        return file
+
+    def sign_in(self):
+        return json.loads(self.sign_in_file.read_text())
+
+    def edit_sign_in(self, **changes):
+        self.sign_in_file.write_text(json.dumps(self.sign_in() | changes))
+
+    def wake_up(self):
+        """Make the access token look as old as after a night's sleep."""
+        self.edit_sign_in(renew_at_s=1, expires_at_s=1)
+
+
+@pytest.fixture
+def shop(tmp_path):
+    with closing(sqlite3.connect(tmp_path / "shop.db", isolation_level=None)) as database:
+        database.execute("CREATE TABLE customer (id INTEGER PRIMARY KEY, name TEXT, credit INTEGER)")
+        database.execute("INSERT INTO customer VALUES (1, 'Customer One', 0)")
+        yield database
+
+
+@pytest.fixture
+def team(tmp_path, shop):
+    """Yield the administrator's desk, the server, and the laptops of two colleagues who have joined."""
+    if missing_browser():
+        unavailable("Chromium is not installed; run `make services` once (root)")
+    desk = Desk(tmp_path / "home")
+    assert desk.remit(*documented("wrap")[:-1], str(tmp_path / "shop.db"), "--yes").code == 0
+    with shared_server(desk.home, tmp_path) as server, ExitStack() as stack:
+        laptops = [Laptop(tmp_path / name, server, stack) for name in ("ann", "ben")]
+        invited = desk.remit(*documented("people invite"), as_json=False).stdout
+        for laptop, command in zip(laptops, re.findall("remit join .*", invited), strict=True):
+            laptop.invitation = f"{command} --ca {server.certificate}"
+            laptop.start_joining(laptop.invitation)
+        codes = [laptop.create_passkey() for laptop in laptops]
+        assert desk.remit("people", "confirm", "ann", codes[0], "ben", codes[0]).error == "code_differs"
+        confirm = [codes.pop(0) if word == "CODE" else word for word in documented("people confirm")]
+        assert desk.remit(*confirm).document["confirmed"] == ["ann", "ben"]
+        for laptop in laptops:
+            laptop.log_in()
+            laptop.connect()
+        yield desk, server, *laptops
+
+
+async def succeeds(client, tool, arguments):
+    result = await client.call_tool(tool, arguments)
+    assert not result.is_error, result.content
+    return " ".join(part.text for part in result.content)
+
+
+async def is_refused(client, tool, arguments, *, code):
+    result = await client.call_tool(tool, arguments)
+    assert result.is_error
+    assert code in result.content[0].text
+    return result.content[0].text
+
+
+async def propose(client, amount):
+    return re.search(r"cmd_\w+", await succeeds(client, *credit_proposal(amount)))[0]
+
+
+async def finishes(client, command_id):
+    """Wait as an agent does. The first wait can end early, to hand over the approval link."""
+    for attempt in range(1, 5):
+        wait = {"command_id": command_id, "until": "done", "attempt": attempt}
+        status = await succeeds(client, "query_command_status", wait)
+    assert "SUCCESS" in status
+
+
+async def check_renewals(server, ann, agent, *others):
+    # An outage and a restart sign nobody out, and two processes renew from one file.
+    server.stop()
+    ann.wake_up()
+    before = ann.sign_in()
+    await is_refused(agent, *credit_proposal(7), code="gateway_unreachable")
+    server.start()
+    await asyncio.gather(*(succeeds(each, *READ) for each in (agent, *others) * 2))
+    assert ann.sign_in()["refresh_token"] != before["refresh_token"]
+
+    # The response to that renewal is lost. Then the gateway refuses a token that the laptop takes for valid.
+    ann.edit_sign_in(**before)
+    await succeeds(agent, *READ)
+    ann.edit_sign_in(access_token=before["access_token"][:-8] + "A" * 8)
+    waiting = await propose(agent, 11)
+
+    # The token is spent.
+    spent = ann.sign_in()["access_token"]
+    with closing(sqlite3.connect(server.home / "remit.db", isolation_level=None, timeout=60)) as journal:
+        journal.execute("UPDATE token_uses SET used = 1000000")
+    assert await propose(agent, 12) != waiting
+    assert ann.sign_in()["access_token"] != spent
+    assert before["refresh_token"] not in server.log.read_text() + ann.joining.log.read_text()
+
+
+async def check_new_sign_ins(desk, ben, agent):
+    """The agent's advice signs its user in again, and each sign-in ends the one before it."""
+    assert (await desk.asks("people", "set", "ben", "--no-use")).document["signed_out"] == ["ben.claude-code"]
+    command = re.search("`(remit join .*?)`", await is_refused(agent, *READ, code="sign_in_needed"))[1]
+    await desk.asks("people", "set", "ben", "--use")
+    ben.start_joining(command)
+    ben.log_in()
+    ben.connect()
+    replaced = {"Authorization": f"Bearer {ben.sign_in()['access_token']}"}
+    ben.start_joining(ben.invitation)
+    ben.window.click("#resume:not([hidden]) a")
+    ben.connect()
+    with ben.server.http() as http:
+        assert http.post("/mcp", json={}, headers=replaced).json()["error"]["data"]["code"] == "revoked"
+    with pytest.raises(AssertionError, match="is not trusted"):
+        ben.start_joining(command.partition(" --ca")[0])
+
+
+async def test_two_colleagues_join_approve_each_other_and_stay_signed_in_until_removed(team, shop):
+    desk, server, ann, ben = team
+    assert ann.sign_in_file.stat().st_mode & 0o077 == 0
+    async with ann.client() as agent, ann.client() as second_window, ben.client() as bens_agent:
+        assert "Customer One" in await succeeds(agent, *READ)
+        command_id = await propose(agent, 5)
+        await is_refused(bens_agent, "query_command_status", {"command_id": command_id}, code="command_not_found")
+        await desk.asks("watch", command_id)
+        for laptop in (ann, ben):
+            laptop.window.open(f"{server.url}/approvals/{command_id}")
+            assert "Give credit" in laptop.window.text()
+            laptop.window.picture(laptop.folder / "proposal.png")
+        approve = f'form[action="/approvals/{command_id}"] button'
+        assert ann.window.run(f"return document.querySelector('{approve}')") is None
+        ben.window.click(approve)
+        await finishes(agent, command_id)
+        assert shop.execute("SELECT credit FROM customer").fetchall() == [(5,)]
+
+        await check_renewals(server, ann, agent, second_window, bens_agent)
+
+        # Ben's proposal outlives his sign-in, and Ann's rule approves his next one.
+        command_id = await propose(bens_agent, 100)
+        await check_new_sign_ins(desk, ben, bens_agent)
+        await desk.asks("watch", command_id)
+        ann.window.open(f"{server.url}/approvals/{command_id}")
+        ann.log_in()
+        ann.window.click("#allow-similar summary")
+        ann.window.click("#allow-similar button")
+        await finishes(bens_agent, command_id)
+        await finishes(bens_agent, await propose(bens_agent, 200))
+
+        assert (await desk.asks(*documented("people remove"))).code == 0
+        await is_refused(agent, *READ, code="sign_in_needed")
+        await is_refused(second_window, *credit_proposal(13), code="sign_in_needed")
+        await succeeds(bens_agent, *READ)
+    ann.window.open(server.url)
+    ann.log_in()
+    ann.window.find("#passkey-login .refused:not([hidden])")
+    assert shop.execute("SELECT credit FROM customer").fetchall() == [(305,)]
