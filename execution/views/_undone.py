@@ -17,7 +17,7 @@ from execution.store import registry
 from execution.store._saved_values import load_saved_values
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
-from execution.views._quoted_titles import UNDO_PREFIX, quoted_title
+from execution.views.titles import UNDO_PREFIX, quoted_title
 
 _PLAIN_SUCCESS: Final = r"is (completed and verified|completed, and the system has stored[^.,]*|done: [^.]*)\."
 """How a status opens if it has no reservation."""

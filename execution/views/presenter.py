@@ -11,8 +11,7 @@ from execution.core._tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass, ReviewKind, State, Verdict
 from execution.store.connection import Connection
-from execution.views._quoted_titles import quoted_title
-from execution.views.titles import SPOKEN_CHARS_MAX, command_title, shorten_title
+from execution.views.titles import SPOKEN_CHARS_MAX, command_title, quoted_title, shorten_title
 
 Findings = tuple[Mapping[str, str], ...]
 """Gate findings as the journal stores them: `code`, `where` and `detail`."""

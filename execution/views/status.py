@@ -60,7 +60,7 @@ from execution.views._responses import step_results, system_messages
 from execution.views._same_object import with_later_write
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
 from execution.views._turns import with_turn
-from execution.views._undone import with_undo_status
+from execution.views._undone import with_finished_undo, with_undo_status
 from execution.views._withdrawn import with_withdrawal
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
@@ -179,10 +179,10 @@ class StatusReader:
             status_of = partial(self._load_status_view, conn)
             view = with_group_status(conn, view, saga, self._catalog, status_of, contents=whole)
             view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
-            return with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
+            return with_finished_undo(with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_notices(with_connector_status(with_later_write(conn, view, saga), saga, self._catalog), saga)
-        view = with_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
+        view = with_finished_undo(with_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):

@@ -17,6 +17,7 @@ SPOKEN_CHARS_MAX: Final = 80
 """For a title inside a sentence."""
 TITLE_FIELD: Final = "remit_title"
 """In the result of a check, a title that depends on what the check has read."""
+UNDO_PREFIX: Final = "Undo: "
 _NAMES_SHOWN_MAX: Final = 5
 _NAME_CHARS_MAX: Final = 40
 
@@ -61,3 +62,9 @@ def undeclared_warning(paths: Sequence[str]) -> str:
     noun, pronoun = ("argument", "it") if len(paths) == 1 else ("arguments", "them")
     effect = f"it will probably ignore {pronoun} and really make the change"
     return f"The tool does not declare the {noun} {names}{more}, so {effect}."
+
+
+def quoted_title(title: str) -> str:
+    """Return the title in quotation marks, which it cannot close itself."""
+    inner = title.replace('"', "'")
+    return f'"{inner}"'

@@ -12,7 +12,7 @@ from execution.core._dry_runs import dry_run_name
 from execution.proposal import Proposal
 from server.agent_api._reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused
-from server.agent_api.preview import _NOT_CHECKED
+from server.agent_api.preview import NOT_CHECKED
 from server.agent_api.results import Preview
 
 
@@ -68,5 +68,5 @@ def with_findings(preview: Preview, found: dict[str, Any]) -> CheckedPreview:
         found = {"message": found["message"]}
     else:
         code = None
-        said = preview.say_to_user.replace(_NOT_CHECKED, f"If it ran now: {found['counts']}")
+        said = preview.say_to_user.replace(NOT_CHECKED, f"If it ran now: {found['counts']}")
     return CheckedPreview(**dict(preview, say_to_user=said), refused_with=code, note=UNTRUSTED, untrusted=found)

@@ -20,12 +20,12 @@ from execution.core.identity import BusinessKey
 from execution.core.windows import ActiveFreeze
 from execution.ports import Ports
 from execution.proposal import IntakeRefused
-from execution.views._quoted_titles import quoted_title
+from execution.views.titles import quoted_title
 from server.agent_api.errors import GatewayRefused, intake_refusal
 from server.agent_api.gateway import AuthorizedProposal
 from server.agent_api.results import Approval, PlannedStep, Preview, format_time
 
-_NOT_CHECKED: Final = "The arguments were not checked against the system's data."
+NOT_CHECKED: Final = "The arguments were not checked against the system's data."
 _KNOWN: Final = (
     "This version was proposed before; proposing the same values again returns that command. Nothing was proposed."
 )
@@ -166,7 +166,7 @@ def _plan_summary_text(plan: PlanSummary) -> str:
     elif plan.approvals:
         said.append("A person would have to approve it.")
     if "calls" in plan.params or "tool" in plan.params:
-        said.append(_NOT_CHECKED)
+        said.append(NOT_CHECKED)
     if plan.closed is not None:
         until = f"{format_time(plan.closed.until_ms)} ({plan.closed.until_local})"
         said.append(f"It would wait for the end of a freeze window, {until}.")

@@ -27,7 +27,6 @@ from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._same_object import warnings_for_agent
 from server.agent_api._brief_tools import brief_texts
-from server.agent_api._dry_runs import checked_for_agent, dry_run_of
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
 from server.agent_api._plans import PlanTool, authorize_plan
@@ -324,6 +323,8 @@ class GatewayTools:
         return await self._propose(admitted, request.wait_s, call, duplicate)
 
     async def _preview(self, admitted: AuthorizedProposal, call: IncomingToolCall) -> Preview:
+        from server.agent_api._dry_runs import checked_for_agent, dry_run_of
+
         preview = await self._previewer.preview(admitted)
         if self.reads and (run := dry_run_of(self.reads.catalog, admitted.proposal, preview)):
             capability = await self.gateway.identify_caller(call.caller, call.name, "")

@@ -12,7 +12,7 @@ from server.admin import approvals
 from server.admin._all_changes import fields_of
 from server.admin._recheck import with_current_notes
 from server.agent_api._dry_runs import CheckedPreview
-from server.cli.approval_view import _quote_untrusted, _render_summary
+from server.cli.approval_view import quote_untrusted, render_summary
 from server.cli.output import text_line
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -25,14 +25,14 @@ def render_findings(preview: CheckedPreview) -> Iterator[RenderableType]:
     found = preview.untrusted
     yield text_line(preview.say_to_user, "bold")
     if preview.refused_with:
-        yield _quote_untrusted(found["message"].splitlines(), {})
+        yield quote_untrusted(found["message"].splitlines(), {})
         return
     if sentences := [*found["warnings"], *found["summary"], *found["notes"]]:
         yield text_line("\nIn sum:", "bold")
-        yield _quote_untrusted([" ".join(each.split()) for each in sentences], {})
+        yield quote_untrusted([" ".join(each.split()) for each in sentences], {})
     if found["first_changes"]:
         yield text_line("\nFirst changes:", "bold")
-        yield _quote_untrusted([_change_line(each) for each in found["first_changes"]], {})
+        yield quote_untrusted([_change_line(each) for each in found["first_changes"]], {})
 
 
 def _change_line(entry: Mapping[str, Any]) -> str:
@@ -53,5 +53,5 @@ async def render_waiting_changes(at: Installation, command_id: str) -> list[Rend
     shown = await with_current_notes(at, shown)
     parts: list[RenderableType] = []
     if diff := shown.diff(whole=True):
-        parts += [text_line("\nFirst changes:", "bold"), _quote_untrusted(diff[:_DIFF_LINES_MAX])]
-    return [*parts, *_render_summary(shown), *(text_line(f"\n{note}", "yellow") for note in shown.notes)]
+        parts += [text_line("\nFirst changes:", "bold"), quote_untrusted(diff[:_DIFF_LINES_MAX])]
+    return [*parts, *render_summary(shown), *(text_line(f"\n{note}", "yellow") for note in shown.notes)]

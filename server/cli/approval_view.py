@@ -84,7 +84,7 @@ def render_approval(
         *_render_content(shown, whole=whole),
         *(_render_revision(revision, whole=whole) if revision else ()),
         *_render_cautions(shown),
-        *_render_summary(shown),
+        *render_summary(shown),
         *(text_line(f"\n{note}", "yellow") for note in shown.notes),
         text_line(""),
     ]
@@ -92,9 +92,9 @@ def render_approval(
 
 def _render_revision(revision: RevisionComparison, *, whole: bool) -> Iterator[RenderableType]:
     yield text_line(f"\n{revision.heading} ({revision.rejection.root_id}):", "bold")
-    yield _quote_untrusted(f"Comment: {revision.rejection.reason}".splitlines(), {})
+    yield quote_untrusted(f"Comment: {revision.rejection.reason}".splitlines(), {})
     for name, diff in revision.diffs(whole=whole).items():
-        yield _quote_untrusted([f"{name}:", *diff])
+        yield quote_untrusted([f"{name}:", *diff])
     if revision.note:
         yield text_line(revision.note, "yellow")
 
@@ -107,14 +107,14 @@ def _render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[
     for block in shown.blocks():
         yield from _render_block(block)
     if diff := shown.diff(whole=True):
-        yield from (text_line("\nChanges to the current value:", "bold"), _quote_untrusted(diff))
+        yield from (text_line("\nChanges to the current value:", "bold"), quote_untrusted(diff))
     if note := shown.missing_diff_note():
         yield text_line(f"\n{note}", "yellow")
     if shown.recent:
         yield text_line("\nRecent calls of this tool:", "bold")
     for each in shown.recent:
         yield text_line(f"  {each.command_id}, {format_age((now_ms - each.created_at_ms) / 1000)} ago, {each.state}")
-        yield _quote_untrusted([" ".join(each.title.split())], {})
+        yield quote_untrusted([" ".join(each.title.split())], {})
 
 
 def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
@@ -123,10 +123,10 @@ def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
             yield from _render_block(block)
         if call.diff:
             yield text_line(f"\nChanges by call {call.position}:", "bold")
-            yield _quote_untrusted(call.diff.split("\n"))
+            yield quote_untrusted(call.diff.split("\n"))
 
 
-def _render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
+def render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
     """A terminal shows the end of its output, so the sum comes last, next to the prompt."""
     if isinstance(shown, PlanApprovalScreen):
         yield from _render_plan_summary(shown)
@@ -134,7 +134,7 @@ def _render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
         summary = summarize_call(shown)
         target = summary.target and f"On {summary.target}."
         if lines := [*filter(None, [summary.counts, target]), *summary.losses, *summary.patterns, *summary.notes]:
-            yield from (text_line("\nIn sum:", "bold"), _quote_untrusted(lines, {}))
+            yield from (text_line("\nIn sum:", "bold"), quote_untrusted(lines, {}))
         if summary.all_count:
             yield text_line(f"--full and the console list all {summary.all_count:,} changes.", "dim")
 
@@ -156,7 +156,7 @@ def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
     lines = [f"{line.text} ({line.detail})" if line.detail else line.text for line in summary.lines]
     targets = [f"On {target}." for target in summary.targets]
     if lines := [*targets, *lines, *filter(None, [shown.what_stays()])]:
-        yield _quote_untrusted(lines, {})
+        yield quote_untrusted(lines, {})
     if summary.highlights:
         yield text_line("\nLook at these calls:", "bold yellow")
     for each in summary.highlights:
@@ -164,13 +164,13 @@ def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         named = ", ".join(str(call.position) for call in others[:NAMED_MAX])
         more = f" and {len(others) - NAMED_MAX} more" if len(others) > NAMED_MAX else ""
         likewise = f" Likewise: {named}{more}." if others else ""
-        yield _quote_untrusted([f"Call {first.position}, {first.title}: {each.reasons}{likewise}"], {})
+        yield quote_untrusted([f"Call {first.position}, {first.title}: {each.reasons}{likewise}"], {})
 
 
 def _render_block(block: ArgumentBlock) -> Iterator[RenderableType]:
     yield text_line(f"\n{block.heading}:", "bold")
     if block.lines:
-        yield _quote_untrusted(block.lines, _CHANGES if block.is_diff else {})
+        yield quote_untrusted(block.lines, _CHANGES if block.is_diff else {})
     elif block.columns:
         drawn = Table(box=None, pad_edge=False)
         for name in block.columns:
@@ -220,28 +220,28 @@ def _render_content(shown: RequestScreen, *, whole: bool) -> Iterator[Renderable
         return
     if shown.live is None and not whole:
         yield text_line("\nContent (new):", "bold")
-        yield _quote_untrusted(truncate_diff(readable_lines(shown.proposed), whole=False), {})
+        yield quote_untrusted(truncate_diff(readable_lines(shown.proposed), whole=False), {})
         return
     heading = "Content (new):" if shown.live is None else "Content, compared with the live article:"
     yield text_line(f"\n{heading}", "bold")
-    yield _quote_untrusted((shown.diff(whole=True) if whole else shown.text_diff(whole=False)) or ["(no difference)"])
+    yield quote_untrusted((shown.diff(whole=True) if whole else shown.text_diff(whole=False)) or ["(no difference)"])
 
 
 def _render_cautions(shown: RequestScreen) -> Iterator[RenderableType]:
     """These come last, next to the prompt, so that a long article cannot scroll them out of view."""
     for heading, items in shown.cautions().items():
         yield text_line(f"\n{heading}:", "bold yellow")
-        yield _quote_untrusted(items, {})
+        yield quote_untrusted(items, {})
 
 
 def _render_changed_field(shown: RequestScreen, name: str, *, whole: bool) -> Iterator[RenderableType]:
     yield text_line(
         f"\n{field_label(name)[:1].upper()}{field_label(name)[1:]}, compared with the live article:", "bold"
     )
-    yield _quote_untrusted(shown.difference(name, whole=whole))
+    yield quote_untrusted(shown.difference(name, whole=whole))
 
 
-def _quote_untrusted(lines: Iterable[str], styles: Mapping[str, str] = _CHANGES) -> Table:
+def quote_untrusted(lines: Iterable[str], styles: Mapping[str, str] = _CHANGES) -> Table:
     """Indent untrusted text behind a bar, so that even wrapped lines cannot imitate Remit's output."""
     drawn = Table(box=None, pad_edge=False, show_header=False, padding=(0, 1, 0, 0))
     drawn.add_column()

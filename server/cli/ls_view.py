@@ -16,8 +16,8 @@ from execution.core.states import Blocker, State
 from execution.store import pending
 from execution.store.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
-from execution.views._quoted_titles import quoted_title
 from execution.views.search import SearchCriteria, search
+from execution.views.titles import quoted_title
 from server.admin.lookup import find_status
 from server.agent_api.results import format_time
 from server.cli.options import distinct_values, with_home
