@@ -13,7 +13,7 @@ from remit import Rejected
 _WITHOUT_VALUES: Final = re.compile(
     r"(Cannot (add|delete) or update a \w+ row|Check constraint|CONSTRAINT `|(Column|Field|Unknown column) '"
     r"|(Data too long|Data truncated|Out of range value) for column|[\w ]+ command denied|Query execution was"
-    r"|The user specified as a definer|Table '|Subquery returns|Division by 0).*"
+    r"|The user specified as a definer|Table '|Subquery returns|Division by 0|Duplicate entry for key).*"
 )
 _WITH_VALUE: Final = re.compile(r"(Duplicate entry|Incorrect \w+ value:) .*(for (?:key|column) .*)", re.S)
 
@@ -26,4 +26,4 @@ class MysqlHiddenErrors(HiddenErrors):
             return error.message
         if found := _WITH_VALUE.fullmatch(error.message):
             return f"{found[1]} '…' {found[2]}"
-        return trigger_message(error.message, tables)
+        return trigger_message(error.message.removesuffix("."), tables)

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from adapters._database.connection.session import Session
 from adapters._database.rows.catalog import Column
-from adapters._database.rows.dialect import CLOCK_WORDS, Counters, Dialect, Stored, shown_integer
+from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, shown_integer
 from adapters._database.rows.geometry import as_coordinates
 from adapters._database.settings import literal
 from adapters._database.statement.text import Fragment
@@ -29,14 +29,6 @@ class PostgresqlDialect(Dialect):
         r"|uuid_generate_v[14]\w*|nextval|currval|lastval|current_setting|txid_\w+|inet_client_\w+"
     )
     _TIMES: Final = re.compile(r"\s*(now|today|tomorrow|yesterday)\b[\s\d:]*", re.I)
-    _COUNTERS: Final = """
-        SELECT '"' || replace(nspname, '"', '""') || '"."' || replace(relname, '"', '""') || '"', sum(i), sum(u), sum(d)
-        FROM (SELECT oid, pg_stat_get_xact_tuples_inserted(oid) AS i, pg_stat_get_xact_tuples_updated(oid) AS u,
-                     pg_stat_get_xact_tuples_deleted(oid) AS d
-              FROM pg_class WHERE relkind = 'r' AND relnamespace <> 'pg_catalog'::regnamespace OFFSET 0) changed
-        JOIN pg_class root ON root.oid = coalesce(pg_partition_root(changed.oid)::oid, changed.oid)
-        JOIN pg_namespace n ON n.oid = relnamespace WHERE i + u + d > 0 GROUP BY 1
-    """
 
     def read(self, sql: str, column: Column) -> str:
         return f"CAST({sql} AS text)"
@@ -64,10 +56,6 @@ class PostgresqlDialect(Dialect):
         return not is_plain_text and any(
             token.kind == "string" and self._TIMES.fullmatch(token.text) for token in text.tokens
         )
-
-    async def counters(self, session: Session) -> Counters:
-        rows = (await session.run(self._COUNTERS)).rows
-        return {row[0]: (int(row[1]), int(row[2]), int(row[3])) for row in rows}
 
     def name(self, name: str) -> str:
         return name

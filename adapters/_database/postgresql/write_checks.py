@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Iterable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import Collection, Iterable
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 
 from adapters._database.connection.client import Database
-from adapters._database.connection.session import Session
 from adapters._database.postgresql.session_values import null_from_session
 from adapters._database.postgresql.write_policies import filter_notes, judge, missing_policy, naming_failed_policies
 from adapters._database.postgresql.writer_rights import Gap, WriterRights
@@ -27,13 +26,6 @@ class PostgresqlWriteChecks(WriteChecks):
     def __init__(self, database: Database, source: RowSource) -> None:
         super().__init__(database, source)
         self._rights = WriterRights(source)
-
-    @classmethod
-    @asynccontextmanager
-    async def as_writer(cls, database: Database) -> AsyncIterator[Session]:
-        async with database.writing() as session:
-            await session.run("SET TRANSACTION READ ONLY")
-            yield session
 
     def explaining_errors(self) -> AbstractAsyncContextManager[None]:
         return naming_failed_policies(self._source)

@@ -9,13 +9,13 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
 from adapters._database.privacy.screening import require_screened
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.changes import LEFT_OUT, Identifier, Row, RowChange, Unknown, Value
-from adapters._database.rows.dialect import SEQUENCE_FUNCTIONS
+from adapters._database.rows.dialect import SEQUENCE_FUNCTIONS, Misfit
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Assignment, OnConflict
@@ -43,8 +43,6 @@ class Cell:
 class Derivation(ABC):
     """What the three kinds of statement share: the overlay's tables, and telling which values can be known."""
 
-    _SHADOW: ClassVar[str] = "AS NOT MATERIALIZED"
-
     def __init__(self, source: RowSource, screened: Screened) -> None:
         self.source = source
         self.dialect = source.dialect
@@ -53,7 +51,7 @@ class Derivation(ABC):
         overlay = source.overlay
         self._shadowed = {name: table for name, table in screened.mentioned.items() if overlay.covers(table)}
         self.statement = screened.statement
-        if qualified := {name: quoted(table.name) for name, table in self._shadowed.items() if name[0]}:
+        if qualified := {name: self.dialect.quoted(table.name) for name, table in self._shadowed.items() if name[0]}:
             self.statement = self.dialect.parse(self.statement.text.replacing(qualified))
         self.unknown_names = {
             self.dialect.name(name) for table in self._shadowed.values() for name in overlay.unknown_columns(table.root)
@@ -86,7 +84,7 @@ class Derivation(ABC):
     def query(self, body: str, *, is_distinct: bool = False) -> str:
         """Put a SELECT under the statement's WITH clause, and that under CTEs that shadow the overlay's tables."""
         shadows = {table.name: table for table in self._shadowed.values()}
-        ctes = [f"{quoted(name)} {self._SHADOW} ({self.source.overlaid(each)})" for name, each in shadows.items()]
+        ctes = [f"{quoted(name)} AS NOT MATERIALIZED ({self.source.overlaid(each)})" for name, each in shadows.items()]
         select = f"SELECT {'DISTINCT ' if is_distinct else ''}* FROM ({self.statement.ctes} {body}) AS remit_query"
         return f"WITH {', '.join(ctes)} {select}" if ctes else select
 
@@ -109,7 +107,7 @@ class Derivation(ABC):
             return Rejected("permission_denied", f"The statement needs a privilege: {message} {advice}")
         statement = self.statement
         values = (each.value for each in (*statement.assignments, *(statement.conflict or OnConflict()).assignments))
-        clauses = (statement.ctes, statement.joined, statement.where, statement.source, *values)
+        clauses = (statement.ctes, statement.joined, statement.where, statement.order, statement.source, *values)
         names = {name for clause in clauses for name in clause.names}
         used = [f"{each.label}.{name}" for each in tables for name in each.hidden if self.dialect.name(name) in names]
         advice = "A write can use only the tables and columns that the query tool can read."
@@ -154,18 +152,19 @@ class Derivation(ABC):
 
     def items(self, column: Column, sql: str) -> list[str]:
         """Return the select items for a new value. `take` reads them."""
-        items = [self.dialect.read(self.dialect.assigned(sql, column), column)]
+        items = [self.dialect.read_assigned(sql, column)]
         return [*items, self.dialect.read(f"({sql})", column)] if self.dialect.is_cut(column) else items
 
     def take(self, column: Column, values: Iterator[Any]) -> Value:
         """Read a new value from a result."""
         value = self.dialect.decode(next(values))
-        misfit = "" if value is None else self.dialect.misfit(value, column)
-        if self.dialect.is_cut(column) and (next(values) or "").rstrip(" ") != (value or "").rstrip(" "):
-            misfit = "is too long"
-        if misfit:
-            raise Rejected("invalid_value", f"A value {misfit} for {self.table.label}.{column.name} ({column.type}).")
-        return value
+        try:
+            if self.dialect.is_cut(column) and (next(values) or "").rstrip(" ") != (value or "").rstrip(" "):
+                raise Misfit("is too long")
+            return None if value is None else self.dialect.fitted(value, column)
+        except Misfit as misfit:
+            message = f"A value {misfit} for {self.table.label}.{column.name} ({column.type})."
+            raise Rejected("invalid_value", message) from None
 
 
 class SearchDerivation(Derivation):

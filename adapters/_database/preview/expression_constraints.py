@@ -80,12 +80,12 @@ async def _repeats_stored_row(
     key = source.key(table)
     removed = source.overlay.removed[table.root]
     stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(table, key))
-    selected = ", ".join([*(f"stored.remit_{position}" for position in range(len(key))), "1"])
-    is_same = " AND ".join(f"stored.{name} = planned.{name}" for name in _key_names(index))
+    selected = ", ".join([*(f"existing.remit_{position}" for position in range(len(key))), "1"])
+    is_same = " AND ".join(f"existing.{name} = planned.{name}" for name in _key_names(index))
     result = await attempt(
         source,
         f"SELECT {selected} FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "
-        f"JOIN {stored} AS stored ON {is_same} LIMIT {len(removed) + 1}",
+        f"JOIN {stored} AS existing ON {is_same} LIMIT {len(removed) + 1}",
     )
     if isinstance(result, Rejected):
         return False

@@ -36,9 +36,7 @@ class InsertDerivation(Derivation):
         """Find the columns that get values. Without a list, they are the table's first ones."""
         names = self.statement.columns
         if names is None:
-            width = (
-                len(self._rows[0]) if self._rows else await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
-            )
+            width = await self._width()
             names = tuple(self.dialect.name(name) for name in self._unnamed_columns()[:width])
         self._columns = [writable_column(self.source, self.table, name) for name in names]
         self.written = tuple(column.name for column in self._columns)
@@ -60,6 +58,12 @@ class InsertDerivation(Derivation):
         }
         if expressions:
             await self.probe(f"SELECT * FROM (VALUES {', '.join(f'({each})' for each in expressions)}) AS v")
+
+    async def _width(self) -> int:
+        """Return the number of values in each row."""
+        if self._rows:
+            return len(self._rows[0])
+        return await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
 
     def _unnamed_columns(self) -> list[str]:
         """Return the columns that get the values of an INSERT without a column list."""
@@ -197,7 +201,7 @@ class UpsertDerivation(InsertDerivation):
         def rewritten(text: Fragment) -> Fragment:
             return tokenize(text.replacing(renamed), self.dialect.kind) if text else text
 
-        update = SearchDerivation(self.source, self.screened)
+        update = Derivations.of(self.dialect.kind).search(self.source, self.screened)
         update.assign([replace(each, value=rewritten(each.value)) for each in self._conflict.assignments])
         update.joined = f"({proposed}) AS excluded"
         conditions = [f"{update.alias}.{quoted(name)} = excluded.{quoted(_EXCLUDED + name)}" for name in columns]
@@ -233,11 +237,7 @@ class UpsertDerivation(InsertDerivation):
     async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
         keys = self._conflict_keys()
         self.require_no_sequences(self._conflict.where)
-        budget = Budget()
-        proposed: list[RowChange] = []
-        await super().scan(lambda each: proposed.append(each) if budget.take(each.after) else None, budget.rows + 1)
-        if is_slim or budget.rows < 0 or budget.chars < 0:
-            raise Underivable("there are too many to find their conflicts")
+        proposed = await self._proposed(is_slim)
         taken = {}
         for key in keys:
             searched = (values for change in proposed if (values := known(pick(change.row, key))))
@@ -252,14 +252,27 @@ class UpsertDerivation(InsertDerivation):
             for key, each in unique.items():
                 taken[key].add(each)
         if conflicting and self._conflict.assignments:
-            update = self.update(self.source.listed(self.table, conflicting, _EXCLUDED), keys[0])
-            update.unknown_names |= {
-                self.dialect.name(_EXCLUDED + name)
-                for row in conflicting
-                for name, value in row.items()
-                if isinstance(value, Unknown)
-            }
-            await update.scan(collect, limit)
+            await self._scan_updates(conflicting, keys[0], collect, limit)
+
+    async def _proposed(self, is_slim: bool) -> list[RowChange]:
+        """Return the rows that would be inserted if none conflicted."""
+        budget = Budget()
+        proposed: list[RowChange] = []
+        await super().scan(lambda each: proposed.append(each) if budget.take(each.after) else None, budget.rows + 1)
+        if is_slim or budget.rows < 0 or budget.chars < 0:
+            raise Underivable("there are too many to find their conflicts")
+        return proposed
+
+    async def _scan_updates(self, conflicting: Sequence[Row], key: Sequence[str], collect: Collect, limit: int) -> None:
+        """Pass on the updates of the rows with which these proposed ones conflict in a key."""
+        update = self.update(self.source.listed(self.table, conflicting, _EXCLUDED), key)
+        update.unknown_names |= {
+            self.dialect.name(_EXCLUDED + name)
+            for row in conflicting
+            for name, value in row.items()
+            if isinstance(value, Unknown)
+        }
+        await update.scan(collect, limit)
 
 
 class Derivations(Part):

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.preview.prediction import Effect
-from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.privacy.masks import KEY_ROW
 from adapters._database.rows.catalog import Catalog, Table
 from adapters._database.rows.changes import Overlay, Row, RowChange, by_table, known, pick
@@ -76,7 +75,7 @@ def _key(change: RowChange) -> tuple[str, ...] | None:
 async def _stored_rows(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> tuple[_Stored, str]:
     """Return the values and the salt."""
     stored: _Stored = {}
-    async with WriteChecks.of(database.settings.kind).as_writer(database) as session:
+    async with database.reading_hidden() as session:
         source = RowSource(session, catalog, sees_hidden=True)
         for table, group in by_table(changes).items():
             for match in await source.matching(table, table.visible_key, filter(None, map(_key, group))):

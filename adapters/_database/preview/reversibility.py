@@ -12,7 +12,7 @@ from adapters._database.rows.changes import RowChange, by_table, known, pick
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import Action
 
-_REVERSE: Final[dict[Action, Action]] = {"insert": "delete", "update": "update", "delete": "insert"}
+REVERSE: Final[dict[Action, Action]] = {"insert": "delete", "update": "update", "delete": "insert"}
 
 
 async def obstacles(source: RowSource, effect: Effect) -> dict[Table, str]:
@@ -33,11 +33,12 @@ async def obstacles(source: RowSource, effect: Effect) -> dict[Table, str]:
 def suspected_deletions(effect: Effect) -> list[str]:
     """Return a note for each trigger whose code seems to delete rows for good. The write measures whether it does."""
     notes = []
+    fired = effect.triggers
     for table, action, written in dict.fromkeys((each.table, each.action, each.written) for each in effect.changes):
-        reversing = table.fired_by(_REVERSE[action], written)
+        reversing = table.fired_by(REVERSE[action], written)
         for trigger in table.fired_by(action, written):
             names = [name for name in trigger.deletes_from if not any(each.inserts_into(name) for each in reversing)]
-            if names or trigger.builds_deletion:
+            if trigger in fired and (names or trigger.builds_deletion):
                 where = f" of {', '.join(sorted(names))}" if names else ""
                 notes.append(f"The {trigger.kind} {trigger.name} may delete rows{where}.")
     return notes
@@ -48,7 +49,7 @@ def _obstacle(table: Table, changes: Sequence[RowChange]) -> str:
     if not table.key or any(None in pick(row, table.visible_key) for row in rows):
         return f"Rows of {table.label} have no primary key, so an undo could not find them."
     for action, written in dict.fromkeys((change.action, change.written) for change in changes):
-        reverse = _REVERSE[action]
+        reverse = REVERSE[action]
         if missing := {"select", reverse} - table.rights:
             return f"Remit's writer has no {min(missing).upper()} privilege on all of {table.label}."
         if reverse == "insert" and table.replaces_rows:
@@ -59,10 +60,10 @@ def _obstacle(table: Table, changes: Sequence[RowChange]) -> str:
 
 
 def _trigger_obstacle(table: Table, action: Action, written: Sequence[str]) -> str:
-    reversing = table.fired_by(_REVERSE[action], written)
+    reversing = table.fired_by(REVERSE[action], written)
     for trigger in reversing:
         if trigger.is_instead and not trigger.is_conditional:
-            return f"The rule {trigger.name} would replace the undo's {_REVERSE[action].upper()}."
+            return f"The rule {trigger.name} would replace the undo's {REVERSE[action].upper()}."
     for trigger in table.fired_by(action, written):
         for key in table.referenced_by if action == "insert" else ():
             name = key.child[1]

@@ -42,6 +42,8 @@ class StatementChecks(Part):
     explain: ClassVar[str] = "EXPLAIN"
     reader_errors: ClassVar[tuple[str, ...]] = ("permission_denied",)
     """The codes that the reader gets for explaining a valid write."""
+    checks_joined_columns: ClassVar[bool] = True
+    """Whether the reader's rights are checked for the columns that a join compares by name."""
 
     def __init__(self, source: RowSource) -> None:
         self.source = source
@@ -64,7 +66,12 @@ class StatementChecks(Part):
 
     def may_use_unchecked(self, text: Fragment, hidden: Set[str]) -> bool:
         """Whether a statement may use these left-out columns in a way that the database does not check."""
-        return False
+        if self.checks_joined_columns:
+            return False
+        if "natural" in text.words:
+            return bool(hidden)
+        named = text.names | {token.text.lower() for token in text.tokens if token.kind == "string"}
+        return "using" in text.words and bool(hidden & named)
 
 
 async def screen(source: RowSource, sql: str) -> Screened:

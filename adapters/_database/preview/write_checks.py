@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from abc import abstractmethod
 from contextlib import AbstractAsyncContextManager, nullcontext
 
 from adapters._database.connection.client import Database
-from adapters._database.connection.session import Session
 from adapters._database.parts import Part
 from adapters._database.preview.prediction import Effect
 from adapters._database.rows.catalog import Table
@@ -32,8 +30,3 @@ class WriteChecks(Part):
     async def undo_obstacles(self, effect: Effect) -> dict[Table, str]:
         """Return why the writer could not reverse the changes to each table."""
         return {}
-
-    @classmethod
-    @abstractmethod
-    def as_writer(cls, database: Database) -> AbstractAsyncContextManager[Session]:
-        """Open a transaction that reads what the writer can, and is never committed."""

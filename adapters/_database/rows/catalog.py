@@ -18,7 +18,8 @@ from adapters._database.statement.clauses import Action
 
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
-_DOCUMENT_TYPES: Final = ("json", "jsonb", "bytea", "uuid", "text[]", "character varying[]", "BLOB", "blob")
+_DOCUMENT_TYPES: Final = ("json", "jsonb", "bytea", "uuid", "text[]", "character varying[]", "BLOB")
+_BINARY_TYPES: Final = ("blob", "binary")
 _CLOCK: Final = (
     r"(?:(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone)\b"
     r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"
@@ -50,6 +51,7 @@ class Column:
         is_unreviewed: It looks secret and setup has not seen it, so its stored values are shown to nobody.
         on_update: The expression that the database stores whenever another column changes.
         collation: Its collation, where a value must name it to be compared as the column is.
+        is_invisible: An INSERT without a column list skips it.
     """
 
     name: str
@@ -67,6 +69,7 @@ class Column:
     is_unreviewed: bool = False
     on_update: str = ""
     collation: str = ""
+    is_invisible: bool = False
 
 
 @dataclass(frozen=True)
@@ -272,7 +275,8 @@ def _with_privacy(table: Table, settings: Settings) -> Table:
     columns = {}
     for name, column in table.columns.items():
         place = (table.schema, table.name, name)
-        can_be_secret = not column.is_hidden and (column.is_text or column.base in _DOCUMENT_TYPES)
+        is_document = column.base in _DOCUMENT_TYPES or column.base.endswith(_BINARY_TYPES)
+        can_be_secret = not column.is_hidden and (column.is_text or is_document)
         is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
         columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
     return replace(table, columns=columns)

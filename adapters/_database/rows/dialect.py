@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Any, ClassVar, Final
 
@@ -15,11 +15,12 @@ from adapters._database.statement.clauses import Statement, parse
 from adapters._database.statement.text import Fragment, fold
 
 Stored = str | None
-Counters = Mapping[str, tuple[int, int, int]]
-"""The rows inserted, updated and deleted so far, by table."""
-WHOLE_DATABASE: Final = "the database"
 SEQUENCE_FUNCTIONS: Final = frozenset({"nextval", "currval", "lastval"})
 CLOCK_WORDS: Final = frozenset({"current_timestamp", "current_date", "current_time"})
+
+
+class Misfit(Exception):
+    """A column cannot hold a value. The argument completes "A value ... for the column"."""
 
 
 class Dialect(Part):
@@ -27,7 +28,6 @@ class Dialect(Part):
 
     module = "dialect"
     kind: ClassVar[str]
-    is_sqlite: ClassVar[bool] = False
     system_schemas: ClassVar[tuple[str, ...]] = ()
     lookup_join: ClassVar[str] = "JOIN"
     """Joins a list of searched values to the table in which they are looked up."""
@@ -37,6 +37,10 @@ class Dialect(Part):
     def parse(self, sql: str) -> Statement:
         """Divide a write into its clauses. Raises Rejected unless it is one INSERT, UPDATE or DELETE."""
         return parse(sql, self.kind)
+
+    def quoted(self, name: str) -> str:
+        """Quote a name as `parse` takes it."""
+        return quoted(name)
 
     def name(self, name: str) -> str:
         """Return a name of the catalog as the tokens of a statement have it."""
@@ -67,9 +71,13 @@ class Dialect(Part):
         """Whether `assigned` can cut text that an assignment would refuse, so that a query must return both."""
         return False
 
-    def misfit(self, value: str, column: Column) -> str:
-        """Return why the column cannot hold a result of `assigned`, such as `is too long`. Empty if it can."""
-        return ""
+    def read_assigned(self, sql: str, column: Column) -> str:
+        """Like `read`, for the value that an expression gives a column."""
+        return self.read(self.assigned(sql, column), column)
+
+    def fitted(self, value: str, column: Column) -> str:
+        """Complete the conversion of a new value where SQL cannot. Raises Misfit."""
+        return value
 
     def is_computed_default(self, text: Fragment, column: Column) -> bool:
         """Whether a column's default must be left to the write. A function in it might write."""
@@ -106,10 +114,6 @@ class Dialect(Part):
     @abstractmethod
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         """Whether an expression may have another value at the write."""
-
-    @abstractmethod
-    async def counters(self, session: Session) -> Counters:
-        """Return the database's own counts of changed rows, which include cascades and triggers."""
 
 
 def column_list(names: Sequence[str], alias: str = "") -> str:

@@ -35,12 +35,11 @@ def without_quotations(text: str) -> str:
 
 
 @contextmanager
-def without_hidden_values(tables: Collection[Table], kind: str = "") -> Iterator[None]:
+def without_hidden_values(tables: Collection[Table], kind: str) -> Iterator[None]:
     """Withhold the parts of a message that can quote a value, if one of these tables has a left-out column."""
     try:
         yield
     except Rejected as error:
         if not any(table.hidden for table in tables) or error.__cause__ is None:
             raise
-        kind = kind or ("postgresql" if "psycopg" in type(error.__cause__).__module__ else "sqlite")
         raise Rejected(error.code, HiddenErrors.of(kind)().cleaned(error, tables)) from None

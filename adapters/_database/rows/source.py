@@ -178,7 +178,7 @@ class RowSource:
             else:
                 found[column.name] = None
         if constants:
-            items = (self.dialect.read(self.dialect.assigned(column.default, column), column) for column in constants)
+            items = (self.dialect.read_assigned(column.default, column) for column in constants)
             result = await self.session.run(f"SELECT {', '.join(items)}")
             found |= self.decode([column.name for column in constants], result.rows[0])
         return found

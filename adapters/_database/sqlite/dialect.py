@@ -7,9 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from adapters._database.connection.session import Session
 from adapters._database.rows.catalog import Column
-from adapters._database.rows.dialect import CLOCK_WORDS, WHOLE_DATABASE, Counters, Dialect, Stored, shown_integer
+from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, shown_integer
 from adapters._database.settings import literal
 from adapters._database.sqlite.session import InvalidText
 from adapters._database.statement.text import Fragment
@@ -20,7 +19,6 @@ _EXPONENT_STEP: Final = 62
 class SqliteDialect(Dialect):
     """A value is a letter for its storage class, followed by its text."""
 
-    is_sqlite = True
     kind = "sqlite"
     row_numbers = frozenset({"rowid", "oid", "_rowid_"})
     _FUNCTIONS: Final = frozenset({"random", "randomblob", "last_insert_rowid", "changes", "total_changes"})
@@ -83,9 +81,6 @@ class SqliteDialect(Dialect):
         if text.words & CLOCK_WORDS or text.calls & self._FUNCTIONS:
             return True
         return bool(text.calls & self._TIME_FUNCTIONS and self._IMPLIED_NOW.search(str(text)))
-
-    async def counters(self, session: Session) -> Counters:
-        return {WHOLE_DATABASE: (0, (await session.run("SELECT total_changes()")).rows[0][0], 0)}
 
     def lock(self, alias: str) -> str:
         return ""  # the writer already holds the only lock

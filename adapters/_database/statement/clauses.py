@@ -83,6 +83,9 @@ class Statement:
         joined: The tables after UPDATE's FROM or DELETE's USING.
         columns: The columns that an INSERT names. None if it has no list.
         source: An INSERT's VALUES or query. Empty for DEFAULT VALUES.
+        tables: The whole list of tables, in a grammar that has the changed one among them.
+        target: The changed table in that list, with its alias.
+        order: The expressions of ORDER BY.
     """
 
     text: Fragment
@@ -98,6 +101,10 @@ class Statement:
     columns: tuple[str, ...] | None = None
     source: Fragment = EMPTY
     conflict: OnConflict | None = None
+    tables: Fragment = EMPTY
+    target: Fragment = EMPTY
+    order: Fragment = EMPTY
+    limit: int | None = None
 
     @property
     def sql(self) -> str:

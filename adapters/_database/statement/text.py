@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import string
 from abc import abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar, Final, Literal, NamedTuple
@@ -136,6 +136,15 @@ class Fragment:
             for index, token in enumerate(self.tokens)
             if token.is_name
         }
+
+    def substituting(self, parts: Iterable[tuple[Fragment, str]]) -> str:
+        """Return the text with other text in place of some of its parts, which must be given in order."""
+        pieces = []
+        position = self.tokens[0].start
+        for part, text in parts:
+            pieces += [self.source[position : part.tokens[0].start], text]
+            position = part.tokens[-1].end
+        return "".join(pieces) + self.source[position : self.tokens[-1].end]
 
     def replacing(self, pairs: Mapping[tuple[str, str], str]) -> str:
         """Return the text with other text in place of each `qualifier.name` in `pairs`."""

@@ -1,0 +1,103 @@
+"""The values and expressions of MySQL and MariaDB."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any, Final
+
+from adapters._database.mysql.clauses import parse
+from adapters._database.mysql.names import literal, quoted
+from adapters._database.mysql.types import type_of
+from adapters._database.rows.catalog import Column
+from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, column_list
+from adapters._database.statement.clauses import Statement
+from adapters._database.statement.text import Fragment
+from remit import Rejected
+
+RANDOM_FUNCTIONS: Final = frozenset(
+    {"rand", "random_bytes", "uuid", "uuid_short", "uuid_v4", "uuid_v7", "sys_guid", "sysdate", "encrypt"}
+)
+"""These have another value at each call, even within one statement."""
+_VARYING_FUNCTIONS: Final = RANDOM_FUNCTIONS.union(
+    ("now", "curdate", "curtime", "last_insert_id", "user", "session_user", "system_user", "connection_id")
+)
+_VARYING_WORDS: Final = CLOCK_WORDS.union(
+    ("localtime", "localtimestamp", "utc_date", "utc_time", "utc_timestamp", "current_user", "current_role")
+)
+
+
+class MysqlDialect(Dialect):
+    """Values are read as bytes, so that no collation makes two different ones equal."""
+
+    kind = "mysql"
+    row_numbers = frozenset({"_rowid"})
+    system_schemas = ("mysql", "information_schema", "performance_schema", "sys")
+    lookup_join = "STRAIGHT_JOIN"  # a scan of the table would wait for the locks of unrelated rows
+
+    def parse(self, sql: str) -> Statement:
+        return parse(sql)
+
+    def quoted(self, name: str) -> str:
+        return quoted(name)
+
+    def values(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
+        return _listed(columns, rows, [])
+
+    def numbered(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
+        return _listed(columns, rows, ["CAST(place AS SIGNED) - 1"])
+
+    def among(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
+        listed = ", ".join(f"({', '.join(map(self.literal, row, columns))})" for row in rows)
+        return f"({column_list([column.name for column in columns])}) IN ({listed})"
+
+    def lock(self, alias: str) -> str:
+        return " FOR UPDATE"
+
+    def read(self, sql: str, column: Column) -> str:
+        return f"CAST({type_of(column).stored_text(sql)} AS BINARY)"
+
+    def read_assigned(self, sql: str, column: Column) -> str:
+        return f"CAST({type_of(column).text(self.assigned(sql, column))} AS BINARY)"
+
+    def decode(self, value: Any) -> Stored:
+        if value is None or isinstance(value, str):
+            return value
+        try:
+            return bytes(value).decode()
+        except UnicodeDecodeError:
+            message = "A row holds text with no exact form in Unicode, so Remit could neither show nor restore it."
+            raise Rejected("invalid_value", message) from None
+
+    def literal(self, value: Stored, column: Column) -> str:
+        return "NULL" if value is None else type_of(column).literal(value)
+
+    def assigned(self, sql: str, column: Column) -> str:
+        return type_of(column).assigned(f"({sql})")
+
+    def fitted(self, value: str, column: Column) -> str:
+        return type_of(column).fitted(value)
+
+    def show(self, value: str, column: Column) -> str | int | float | bool:
+        return type_of(column).show(value)
+
+    def varies(self, text: Fragment, column: Column | None = None) -> bool:
+        if text.words & _VARYING_WORDS or text.calls & _VARYING_FUNCTIONS:
+            return True
+        return any(text.at(index) == "unix_timestamp" and text.at(index + 2) == ")" for index in range(len(text)))
+
+    def is_computed_default(self, text: Fragment, column: Column) -> bool:
+        return not text.is_constant  # it can refer to other columns
+
+
+def _listed(columns: Sequence[Column], rows: Sequence[Sequence[Stored]], others: Sequence[str]) -> str:
+    """Return a query of rows. The two servers write VALUES differently, and a long UNION exhausts their stack."""
+    fields = [f"c{index} LONGTEXT CHARACTER SET utf8mb4 PATH '$[{index}]'" for index in range(len(columns))]
+    items = [type_of(column).parsed(f"c{index}") for index, column in enumerate(columns)]
+    named = ", ".join(f"{item} AS column{index + 1}" for index, item in enumerate([*items, *others]))
+    document = literal(json.dumps(list(rows), ensure_ascii=False))
+    return (
+        f"SELECT {named} FROM JSON_TABLE({document}, '$[*]' COLUMNS (place FOR ORDINALITY, {', '.join(fields)})) AS j"
+    )

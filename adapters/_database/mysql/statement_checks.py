@@ -1,0 +1,37 @@
+"""Screens MySQL's statements."""
+
+from __future__ import annotations
+
+from adapters._database.mysql.clauses import UnqualifiedColumn
+from adapters._database.mysql.text import normalized
+from adapters._database.preview.screening import StatementChecks
+from adapters._database.statement.clauses import Statement, first_name
+
+
+class MysqlStatementChecks(StatementChecks):
+    """The server checks only a write's syntax before it refuses the reader. The derived queries check the names."""
+
+    reader_errors = ("permission_denied", "read_only")
+    checks_joined_columns = False
+
+    async def parse(self, sql: str) -> Statement:
+        try:
+            return await super().parse(sql)
+        except UnqualifiedColumn as error:
+            return await super().parse(await self._qualified(error))
+
+    async def compile(self, sql: str) -> None:
+        await super().compile(normalized(sql))
+
+    async def _qualified(self, error: UnqualifiedColumn) -> str:
+        """Return the statement with the name of the only table that has the column. Otherwise raise the error."""
+        source = self.source
+        resolved = await source.catalog.resolve(source.session, [(each.schema, each.table) for each in error.tables])
+        owners = []
+        for reference in error.tables:
+            name = resolved.get((reference.schema, reference.table))
+            if name and source.dialect.column(await source.table(name), first_name(error.column)):
+                owners.append(reference.text[-1:])
+        if len(owners) != 1:
+            raise error
+        return error.text.substituting([(error.column, f" {owners[0]}.{error.column}")])

@@ -1,0 +1,132 @@
+"""Refuses the changes that MySQL would not allow or could not roll back, and notes what it does by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from adapters._database.connection.client import Database
+from adapters._database.mysql.catalog import MysqlCatalog
+from adapters._database.mysql.names import quoted
+from adapters._database.mysql.row_order import require_valid_order
+from adapters._database.preview.prediction import Effect, Mode
+from adapters._database.preview.reversibility import REVERSE
+from adapters._database.preview.write_checks import WriteChecks
+from adapters._database.rows.catalog import Name, Table, Trigger
+from adapters._database.rows.source import RowSource
+from adapters._database.statement.clauses import Action
+from remit import Rejected
+
+_OTHER_DATABASES: Final = "Remit cannot see foreign keys from databases that are closed to the login that set it up."
+
+
+class MysqlWriteChecks(WriteChecks):
+    """Triggers run with their definer's rights and cascades need none, so only the writer's own rows need grants."""
+
+    def __init__(self, database: Database, source: RowSource) -> None:
+        super().__init__(database, source)
+        assert isinstance(source.catalog, MysqlCatalog)
+        self._catalog = source.catalog
+        self._has_generated_key = False
+
+    async def require_allowed(self, effect: Effect) -> None:
+        table = effect.table
+        inventory = await self._catalog.inventory(self._source.session)
+        if engine := inventory.other_engines.get(table.name):
+            raise Rejected("unsupported_table", f"This changes {_without_rollback((table.schema, table.name), engine)}")
+        for trigger in effect.triggers:
+            if problem := await self._lasting_write(table, trigger):
+                raise Rejected("unsupported_table", problem)
+            if unseen := self._unseen(table, trigger):
+                effect.warnings.append(f"{unseen} What that writes outside InnoDB would stay after a rollback.")
+        if lack := _lack(table, effect.action, effect.written) or _lack(table, "update", effect.updated):
+            raise Rejected("permission_denied", lack)
+        self._require_generated_key(effect)
+        if effect.mode is Mode.LISTED:
+            await require_valid_order(self._source, table, [each for each in effect.changes if not each.cause])
+        effect.notes += [*_timestamp_notes(effect), *_cascade_notes(effect)]
+        if _can_cascade(effect) and not inventory.owner.allows_everywhere("trigger"):
+            effect.notes.append(_OTHER_DATABASES)
+
+    async def undo_obstacles(self, effect: Effect) -> dict[Table, str]:
+        found = {}
+        for table, action, written in dict.fromkeys((each.table, each.action, each.written) for each in effect.changes):
+            reverse = REVERSE[action]
+            if lack := _lack(table, reverse, written or table.columns):
+                found[table] = f"An undo would fail. {lack}"
+            for trigger in table.fired_by(reverse):
+                if problem := await self._lasting_write(table, trigger):
+                    found[table] = f"An undo would not be safe. {problem}"
+            if action == "insert" and (child := await self._unreadable_child(table)):
+                found[table] = (
+                    f"Remit cannot read {child.label}, whose rows an undo could change through a foreign key."
+                )
+        return found
+
+    async def _unreadable_child(self, table: Table) -> Table | None:
+        for key in table.referenced_by:
+            if key.on_delete != "restrict" and "select" not in (child := await self._source.table(key.child)).rights:
+                return child
+        return None
+
+    def _unseen(self, table: Table, trigger: Trigger) -> str:
+        if names := self._catalog.reach[table.schema, trigger.name].unseen:
+            return f"The trigger {trigger.name} uses {'.'.join(min(names))}, whose definition Remit cannot see."
+        return ""
+
+    async def _lasting_write(self, table: Table, trigger: Trigger) -> str:
+        """Return why a rollback might keep what a trigger writes, or an empty string."""
+        if engines := self._catalog.reach[table.schema, trigger.name].other_engines:
+            return f"The trigger {trigger.name} on {table.label} may change {_without_rollback(*min(engines.items()))}"
+        inventory = await self._catalog.inventory(self._source.session)
+        if inventory.other_engines and (unseen := self._unseen(table, trigger)):
+            name, engine = min(inventory.other_engines.items())
+            return f"{unseen} It may change {_without_rollback((table.schema, name), engine)}"
+        return ""
+
+    def _require_generated_key(self, effect: Effect) -> None:
+        """Each call has its own connection, on which LAST_INSERT_ID() starts as 0."""
+        if "last_insert_id" in effect.screened.statement.text.calls and not self._has_generated_key:
+            problem = "LAST_INSERT_ID() would be 0, because no earlier statement of this call generates a key."
+            raise Rejected("invalid_value", f"{problem} Find the row with a subquery.")
+        serial = [name for name, column in effect.table.columns.items() if column.is_serial]
+        if serial and effect.action == "insert":
+            keys = (change.row.get(serial[0]) for change in effect.changes if change.before is None)
+            self._has_generated_key |= effect.mode is Mode.UNKNOWN or any(not isinstance(key, str) for key in keys)
+
+
+def _without_rollback(table: Name, engine: str) -> str:
+    return (
+        f"{table[1]}, which uses {engine}. Remit can roll back only InnoDB tables. "
+        f"The operator can run: ALTER TABLE {quoted(*table)} ENGINE = InnoDB;"
+    )
+
+
+def _lack(table: Table, action: Action, columns: Collection[str]) -> str:
+    """Return which privilege the writer lacks to change these columns and read them back, or an empty string."""
+    if "select" not in table.rights:
+        return f"Remit's writer has no SELECT privilege on all of {table.label}."
+    for name in columns:
+        if action in table.columns[name].denied:
+            return f"Remit's writer has no {action.upper()} privilege on {table.label}.{name}."
+    return ""
+
+
+def _can_cascade(effect: Effect) -> bool:
+    changes_key = effect.action == "update" and not set(effect.written).isdisjoint(effect.table.key)
+    return effect.action == "delete" or changes_key
+
+
+def _timestamp_notes(effect: Effect) -> Iterator[str]:
+    assigned = effect.written if effect.action == "update" else effect.updated
+    for name, column in effect.table.columns.items():
+        if assigned and column.on_update and name not in assigned:
+            yield f"The database also sets {effect.table.label}.{name} to the current time in each row that changes."
+
+
+def _cascade_notes(effect: Effect) -> Iterator[str]:
+    for table, action in dict.fromkeys((each.table, each.action) for each in effect.changes if each.cause):
+        if names := ", ".join(trigger.name for trigger in table.fired_by(action)):
+            yield f"The rows of {table.label} that a foreign key changes do not fire its triggers ({names})."
+        if effect.action == "delete" and (names := ", ".join(each.name for each in table.fired_by(REVERSE[action]))):
+            yield f"An undo writes the rows of {table.label} itself, which fires its triggers ({names})."
