@@ -227,6 +227,9 @@ def _parse_insert(statement: Statement, rest: Fragment) -> Statement:
 
 def _with_source(statement: Statement, source: Fragment) -> Statement:
     """Give an INSERT a plain VALUES list, or a query that keeps its order as a subquery."""
+    if source.at(0) == "with" and (start := source.find("select")) < len(source):
+        statement = replace(statement, ctes=source[:start])
+        source = source[start:]
     if source.at(0) == "set":
         assignments = _assignments(source[1:])
         statement = replace(statement, columns=tuple(each.column for each in assignments))

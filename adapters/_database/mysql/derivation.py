@@ -40,13 +40,20 @@ class _Queries(Derivation):
         assert isinstance(self.source.session, MysqlSession)
         return self.source.session
 
-    def _with_clause(self) -> str:
+    def require_derivable(self) -> None:
+        """In MariaDB, a subquery's WITH clause does not see the CTEs that shadow the overlay's tables."""
+        super().require_derivable()
+        text = self.statement.text
+        if self._shadowed and any((text.at(index), text.at(index + 1)) == ("(", "with") for index in range(len(text))):
+            raise Underivable("it depends on an earlier statement")
+
+    def _with_clause(self, *later: str) -> str:
         """Return the statement's WITH clause, after the CTEs that shadow the overlay's tables."""
         own = self.statement.ctes
         start = 2 if own.at(1) == "recursive" else 1
         tables = dict.fromkeys(self._shadowed.values())
         ctes = [f"{quoted(table.name)} AS ({self.source.overlaid(table)})" for table in tables]
-        ctes += map(str, own[start:].split())
+        ctes += [*map(str, own[start:].split()), *later]
         return f"{own[:start] or 'WITH'} {', '.join(ctes)} " if ctes else ""
 
     def query(self, body: str, *, is_distinct: bool = False) -> str:
@@ -142,23 +149,16 @@ class _Insert(_Queries, InsertDerivation):
     def _asks_for_number(self, value: Value) -> bool:
         return value in (None, "0")
 
-    def _renamed_source(self) -> str:
-        """Return the INSERT's query as a subquery, whose columns must have different names."""
-        names = ", ".join(f"c{index}" for index in range(len(self._columns)))
-        return f"WITH remit_source({names}) AS ({self.statement.source}) SELECT * FROM remit_source"
+    def _over_source(self, select: str, items: str) -> str:
+        return f"{self._with_clause(self._source_cte(select))}SELECT {items} FROM remit_source"
 
     async def check(self) -> None:
         if self._rows is None:
-            await self.probe(self._renamed_source())
+            await self._probe_query(self._over_source(str(self.statement.source), "1"))
             return
         texts = {str(text) for row in self._rows for text in row if not text.is_constant}
         for body in _unions([[f"({text}) IS NULL"] for text in texts if text.lower() != "default"]):
             await self.probe(body)
-
-    async def count(self) -> int:
-        if self._rows is None:
-            return await self.count_of(self.query(self._renamed_source()))
-        return len(self._rows)
 
     def _values_bodies(self, rows: Sequence[Sequence[Cell]]) -> list[str]:
         listed = [[item for cell in cells for item in self._items_or_nulls(cell)] for cells in rows]

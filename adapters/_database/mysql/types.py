@@ -25,6 +25,7 @@ _CODECS: Final = {"ascii": "ascii", "latin1": "cp1252", "latin2": "iso8859-2", "
 _LATIN1_EXTRAS: Final = str.maketrans(dict.fromkeys("\x81\x8d\x8f\x90\x9d", " "))
 _TIMESTAMP_RANGE: Final = ("1970-01-01 00:00:01", "2038-01-19 03:14:08")
 _YEARS: Final = range(1901, 2156)
+_FLOAT_MAX: Final = 3.4028234663852886e38
 _FLOAT_DIGITS_MAX: Final = 9
 _OUT_OF_RANGE: Final = "is out of range"
 _TOO_LONG: Final = "is too long"
@@ -98,6 +99,11 @@ class _Float(_Decimal):
 
     def literal(self, value: str) -> str:
         return f"CAST({literal(value)} AS DOUBLE)"
+
+    def fitted(self, value: str) -> str:
+        if self.name == "float" and abs(float(value)) >= _FLOAT_MAX:  # MariaDB's cast stops there without a warning
+            raise Misfit(_OUT_OF_RANGE)
+        return super().fitted(value)
 
     def show(self, value: str) -> float:
         """Return the shortest number that is stored as this value."""

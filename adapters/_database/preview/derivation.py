@@ -90,10 +90,13 @@ class Derivation(ABC):
 
     async def probe(self, body: str) -> int:
         """Compile a SELECT of the statement's expressions, and return its number of columns."""
+        return await self._probe_query(self.query(body))
+
+    async def _probe_query(self, query: str) -> int:
         try:
             if not (self.source.locks or self.source.evaluates):  # the preview has done it for the writer
-                await require_screened(self.source.session, self.query(body))
-            return len((await self.source.session.run(f"{self.query(body)} LIMIT 0")).columns)
+                await require_screened(self.source.session, query)
+            return len((await self.source.session.run(f"{query} LIMIT 0")).columns)
         except Rejected as error:
             if error.code != "permission_denied" and "is prohibited" not in error.message:
                 raise

@@ -80,28 +80,34 @@ class InsertDerivation(Derivation):
     async def count(self) -> int:
         if self._rows is not None:
             return len(self._rows)
-        return await self.count_of(self.query(f"SELECT 1 AS one FROM ({self._select_cells()[0]}) AS s"))
+        return await self.count_of(self._over_source(self._select_cells()[0], "1 AS one"))
 
     async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
         self.require_no_sequences(self.statement.ctes)
         defaults = await self._defaults()
         if self._rows is None:
             select, cells = self._select_cells()
-            names = ", ".join(f"c{index}" for index in range(len(cells)))
             items = [item for cell in cells if cell.sql for item in self.items(cell.column, cell.sql)]
             named = ", ".join(f"{item} AS remit_{index}" for index, item in enumerate([*items, "0"]))
-            body = f"SELECT * FROM (WITH remit_source({names}) AS ({select}) SELECT {named} FROM remit_source) AS s"
-            bodies = [body]
+            queries = [self._over_source(select, named)]
             rows = [cells]
         else:
             has_unknown_source = self.passes_on_unknowns(self.statement.ctes)
             rows = [self._value_cells(row, defaults, has_unknown_source) for row in self._rows]
-            bodies = self._values_bodies(rows)
-        for body in bodies:
-            async with self.stream(f"{self.query(body)} LIMIT {limit}") as results:
+            queries = list(map(self.query, self._values_bodies(rows)))
+        for query in queries:
+            async with self.stream(f"{query} LIMIT {limit}") as results:
                 async for result in results:
                     after = self._row(rows[int(result[-1])], defaults, iter(result))
                     collect(RowChange(self.table, () if is_slim else (object(),), None, after, self.written))
+
+    def _source_cte(self, select: str) -> str:
+        names = ", ".join(f"c{index}" for index in range(len(self._columns)))
+        return f"remit_source({names}) AS ({select})"
+
+    def _over_source(self, select: str, items: str) -> str:
+        """Return a query of the INSERT's query, whose columns are called c0, c1 and so on."""
+        return self.query(f"SELECT * FROM (WITH {self._source_cte(select)} SELECT {items} FROM remit_source) AS s")
 
     async def _defaults(self) -> Row:
         defaults = await self.source.defaults([self.table.columns[name] for name in self.table.visible])
