@@ -165,7 +165,10 @@ class StatusReader:
         findings = presenter.ending_findings(conn)
         view = build_status(saga, definition, standing, content, read_blockers(conn, root), findings, presenter.wording)
         view = with_tool_result(
-            replace(view, results=step_results(conn, saga), messages=system_messages(conn, saga)), saga
+            replace(
+                view, person=person_of(root), results=step_results(conn, saga), messages=system_messages(conn, saga)
+            ),
+            saga,
         )
         view = with_undeclared_arguments(with_media_apart(view), saga, self._catalog)
         view = with_possible_losses(with_read_back(view, saga), saga)
@@ -231,7 +234,6 @@ def build_status(
         idempotency_key=root.idempotency_key,
         principal=root.principal,
         proposed_by=describe_proposer(root),
-        person=person_of(root),
         repeat_of=root.repeat_of,
         takes_down=takes_down,
         problems=problems,

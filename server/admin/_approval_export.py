@@ -19,7 +19,7 @@ from execution.store._approval_log import decided_page
 from execution.store._attachments import readable_params
 from execution.store.connection import Connection
 from execution.text.invisible_chars import escape_invisible
-from server.admin._team.visibility import ADMINISTRATOR, Viewer
+from server.admin._viewer import ADMINISTRATOR, Viewer
 from server.agent_api.results import format_time
 from server.installation import Installation
 

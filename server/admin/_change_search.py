@@ -27,7 +27,7 @@ from execution.views._changed_objects import (
     names_to_look_up,
     normalize,
 )
-from server.admin._team.visibility import ADMINISTRATOR, Viewer
+from server.admin._viewer import ADMINISTRATOR, Viewer
 from server.admin.lookup import find_status
 from server.installation import Installation
 from server.jobs._name_index import index_next_batch, load_progress

@@ -13,7 +13,7 @@ from execution.store._read_records import ReadFilter
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from server._agent_owners import AgentOwners
-from server.admin._team.visibility import ADMINISTRATOR, Viewer
+from server.admin._viewer import ADMINISTRATOR, Viewer
 
 if TYPE_CHECKING:
     from server.installation import Installation

@@ -100,7 +100,7 @@ log = logging.getLogger("remit.console")
 def console_app(at: Installation) -> ASGIApp:
     """Build the console application."""
     door, consent = SessionGuard(at), ConsentPages()
-    access, rules = AccessPages(), RuleForms()
+    access = AccessPages()
     routes = [
         Route("/static/{name}", serve_static, methods=["GET"]),
         Route("/login", door.login, methods=["GET", "POST"]),
@@ -133,12 +133,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/access", door.guard_form(access.prepare), methods=["POST"]),
         Route("/access/{decision_id}", door.guard_page(access.confirm), methods=["GET"]),
         Route("/access/{decision_id}", door.guard_form(access.sign), methods=["POST"]),
-        Route("/approvals/{command_id}/similar", door.guard_form(rules.prepare_similar), methods=["POST"]),
-        Route("/approvals/{command_id}/similar/{act_id}", door.guard_page(rules.confirm), methods=["GET"]),
-        Route("/approvals/{command_id}/similar/{act_id}", door.guard_form(rules.sign), methods=["POST"]),
-        Route("/rules", door.guard_form(rules.prepare_revocation), methods=["POST"]),
-        Route("/rules/{act_id}", door.guard_page(rules.confirm), methods=["GET"]),
-        Route("/rules/{act_id}", door.guard_form(rules.sign), methods=["POST"]),
+        *_rule_routes(door),
         Route("/previews/{command_id}", door.guard_page(preview_page), methods=["GET"]),
         Route("/pictures", door.guard_page(_pictures.uploads_page), methods=["GET"]),
         Route("/pictures", door.guard_upload(_pictures.prepare_upload), methods=["POST"]),
@@ -178,6 +173,18 @@ def _sso_routes(door: SessionGuard) -> list[Route]:
         Route("/sso/passkey", door.sign_on, methods=["GET", "POST"]),
         Route("/passkeys/link", door.guard_page(lambda visit: door.sso.continue_link(visit)), methods=["GET"]),
         Route("/passkeys/link", door.guard_form(lambda *sent: door.sso.begin_link(*sent)), methods=["POST"]),
+    ]
+
+
+def _rule_routes(door: SessionGuard) -> list[Route]:
+    rules = RuleForms()
+    return [
+        Route("/approvals/{command_id}/similar", door.guard_form(rules.prepare_similar), methods=["POST"]),
+        Route("/approvals/{command_id}/similar/{act_id}", door.guard_page(rules.confirm), methods=["GET"]),
+        Route("/approvals/{command_id}/similar/{act_id}", door.guard_form(rules.sign), methods=["POST"]),
+        Route("/rules", door.guard_form(rules.prepare_revocation), methods=["POST"]),
+        Route("/rules/{act_id}", door.guard_page(rules.confirm), methods=["GET"]),
+        Route("/rules/{act_id}", door.guard_form(rules.sign), methods=["POST"]),
     ]
 
 

@@ -20,7 +20,7 @@ from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
 from server.admin._call_summary import summarize_call
-from server.admin._team.visibility import Viewer
+from server.admin._viewer import Viewer
 from server.admin.event_text import event_summary
 from server.console import _times, wording
 from server.console._call_tables import with_tables
