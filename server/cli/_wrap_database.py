@@ -23,7 +23,7 @@ from server.cli._wrap_connector import confirm_setup, save_connector, saved_sett
 from server.cli._wrap_overview import say
 from server.cli.options import with_home
 from server.cli.output import Output
-from server.configuration.loader import Config, ConfigError, load_config
+from server.configuration.loader import Config, ConfigError, environment_variable, load_config
 from server.exits import CommandFailed, ExitCode
 from server.intents.places import validated_places
 from server.machine import UlidGenerator, new_secret
@@ -76,6 +76,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             marker_schema=_marker_schema(name, saved, options.subscribers_have),
             new_password=new_secret,
             ask_password=_ask_password,
+            variable=environment_variable,
             leave_out=options.leave_out,
             include=options.include,
             mask=options.mask,

@@ -10,7 +10,7 @@ from asyncmy.errors import MySQLError
 from adapters._database.connection.errors import Errors, Failure, code_by_prefix
 from adapters._database.settings import Settings
 
-LOGIN_DENIED: Final = (1045, 1698)
+LOGIN_DENIED: Final = (1045, 1698, 1820, 1862)  # a wrong or an expired password
 _CLIENT_NUMBERS: Final = range(2000, 3000)
 _FIRST_SERVER_NUMBER: Final = 1000
 _PACKET_TOO_LARGE: Final = 1153

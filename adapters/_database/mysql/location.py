@@ -43,4 +43,4 @@ class MysqlLocation(Location):
 
     def is_remits(self, name: tuple[str, ...]) -> bool:
         """Return whether this is a marker table or a masking view, or one of their columns."""
-        return len(name) > 1 and is_own_name(self.settings, name[1])
+        return len(name) > 1 and is_own_name(self.settings.marker_schema, name[1])

@@ -6,6 +6,7 @@ one, and a dump or a replica of it must hold the markers together with the rows 
 
 from __future__ import annotations
 
+import hashlib
 import re
 from typing import Final
 
@@ -42,7 +43,23 @@ def own_object(settings: Settings, suffix: str) -> str:
     return quoted(database_name(settings), own_name(settings, suffix))
 
 
-def is_own_name(settings: Settings, table: str) -> bool:
+def is_own_name(marker_prefix: str, table: str) -> bool:
     """Return whether a table or view is Remit's. That includes those of other homes which use the same database."""
     prefix, count = _OWN_SUFFIX.subn("", table.lower())
-    return count > 0 and (prefix == settings.marker_schema.lower() or bool(_GENERATED_PREFIX.fullmatch(prefix)))
+    return count > 0 and (prefix == marker_prefix.lower() or bool(_GENERATED_PREFIX.fullmatch(prefix)))
+
+
+def masking_view(settings: Settings, table: str) -> str:
+    """Return the plain name of the view with a table's pseudonyms. A name has at most 64 characters."""
+    return own_name(settings, f"masked_{hashlib.sha256(table.encode()).hexdigest()[:12]}")
+
+
+def is_masking_view(settings: Settings, name: str) -> bool:
+    """Return whether `masking_view` gives this name to some table."""
+    return name.startswith(own_name(settings, "masked_"))
+
+
+def masked_tables(settings: Settings) -> list[str]:
+    """Return the tables that have a masked column."""
+    names = (entry.removeprefix(f"{database_name(settings)}.") for entry in settings.mask)
+    return sorted({name.rpartition(".")[0] for name in names})

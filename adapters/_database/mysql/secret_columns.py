@@ -13,7 +13,8 @@ from collections.abc import Collection
 from typing import Final
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.names import database_name, literal
+from adapters._database.mysql.inventory import describe
+from adapters._database.mysql.names import database_name, literal, masked_tables
 from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.privacy.screening import Drift, SecretColumns, unreviewed_secrets
 from adapters._database.settings import Settings
@@ -41,7 +42,13 @@ class MysqlSecretColumns(SecretColumns):
         """Compare the schema with the settings. A renamed column has no grant, but its mask fails."""
         settings = session.settings
         types = await readable_types(session)
-        return Drift(types, _secrets(settings, types), [])
+        secrets = _secrets(settings, types)
+        database = database_name(settings)
+        for table in masked_tables(settings):
+            columns, *_ = await describe(session, database, table)
+            types[database, table] = {name: type_name for name, type_name, *_ in columns}
+        existing = {".".join((*table, column)) for table in types for column in types[table]}
+        return Drift(types, secrets, [entry for entry in settings.mask if entry not in existing])
 
 
 async def readable_types(session: Session, tables: Collection[str] | None = None) -> Types:

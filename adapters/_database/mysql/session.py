@@ -45,11 +45,10 @@ PINNED: Final = {
     "sql_safe_updates": "0",
     "sql_select_limit": str(2**64 - 1),
     "sql_notes": "0",
-    "max_error_count": "1024",
     "group_concat_max_len": str(2**24),
     "lc_messages": "'en_US'",
 }
-_PLACEHOLDER: Final = re.compile(r"""'(?:[^'\\]|\\.)*+'|"[^"]*"|`[^`]*`|(?<![\w$])[?$](\d+)""", re.S)
+_PLACEHOLDER: Final = re.compile(r"""'(?>[^'\\]|\\.)*+'|"[^"]*"|`[^`]*`|(?<![\w$])[?$](\d+)""", re.S)
 
 
 class MysqlSession(Session):
@@ -60,13 +59,14 @@ class MysqlSession(Session):
 
     Attributes:
         last_insert_id: The key that the last statement generated, or 0.
+        is_running: A statement has been sent, and its result has not been read to the end.
     """
 
     driver: Connection
     last_insert_id = 0
     _is_writer = False
     _is_aborted = False
-    _is_running = False
+    is_running = False
 
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
@@ -124,7 +124,7 @@ class MysqlSession(Session):
         try:
             with suppress(MySQLError, OSError):
                 async with asyncio.timeout(_END_TIMEOUT_S):
-                    if self._is_running:
+                    if self.is_running:
                         await self._kill()
                     else:
                         await self._results("ROLLBACK; DO RELEASE_ALL_LOCKS()")
@@ -146,14 +146,14 @@ class MysqlSession(Session):
     async def columns_and_rows(self, sql: str, parameters: Sequence[Any] | None = None) -> AsyncGenerator[Row, None]:
         """Yield the column names and then the rows, as they arrive. Raises the driver's errors."""
         async with self._statement(sql, parameters) as text:
-            self._is_running = True
+            self.is_running = True
             cursor = self.driver.cursor(SSCursor)
             await cursor.execute(text)
             yield _columns(cursor)
             while (row := await cursor.fetchone()) is not None:
                 yield row
             await cursor.close()
-            self._is_running = False
+            self.is_running = False
 
     async def _run(self, sql: str, parameters: Sequence[Any] | None) -> Rows:
         async with self._statement(sql, parameters) as text:
@@ -183,21 +183,21 @@ class MysqlSession(Session):
                 await (await self.driver.prepare(text)).close()
             yield text
         except MySQLError as error:
-            self._is_running = not is_from_server(error)
+            self.is_running = not is_from_server(error)
             raise
         except UnicodeDecodeError:
             raise Rejected("invalid_value", "The database returned text that is not valid UTF-8.") from None
         self._is_aborted = False
 
     async def _results(self, sql: str) -> list[Rows]:
-        self._is_running = True
+        self.is_running = True
         cursor = self.driver.cursor()
         await cursor.execute(sql)
         self.last_insert_id = cursor.lastrowid or 0
         results = [await _result(cursor)]
         while await cursor.nextset():
             results.append(await _result(cursor))
-        self._is_running = False
+        self.is_running = False
         return results
 
     async def _kill(self) -> None:

@@ -34,6 +34,7 @@ class Request:
     Attributes:
         saved: The settings of an earlier run.
         marker_schema: The schema for a first run. Logins belong to the whole server, so it must be unique there.
+        variable: Returns the value of an environment variable, or an empty string.
         logins: The reader and the writer with their passwords, if they exist already.
         is_for_administrator: Someone with more rights will run the SQL.
         all_rows: Whether to add row security policies for the logins. None keeps the saved choice.
@@ -45,6 +46,7 @@ class Request:
     marker_schema: str
     new_password: Callable[[], str]
     ask_password: Callable[[str], str | None]
+    variable: Callable[[str], str] = lambda name: ""
     leave_out: Sequence[str] = ()
     include: Sequence[str] = ()
     mask: Sequence[str] = ()

@@ -1,0 +1,68 @@
+"""Gives a query the pseudonyms of masked columns, which views of the owner compute."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from adapters._database.connection.session import Session
+from adapters._database.mysql.inventory import describe
+from adapters._database.mysql.names import database_name, masked_tables, masking_view, quoted
+from adapters._database.mysql.secret_columns import readable_types
+from adapters._database.privacy.masks import MaskedQuery, Masks
+from adapters._database.statement.text import Fragment, fold, tokenize
+from remit import Rejected
+
+
+class MysqlMasks(Masks):
+    """Pseudonyms by the key of a row."""
+
+    async def rewrite(self, session: Session, sql: str) -> MaskedQuery | None:
+        """Shadow each table with a WITH query. The query itself stays outermost, so its ORDER BY still applies."""
+        settings = session.settings
+        database = database_name(settings)
+        text = tokenize(sql, "mysql")
+        shadows = []
+        renamed = {}
+        masked = []
+        for table in masked_tables(settings):
+            if fold(table) in text.names:
+                query, columns = await _shadow(session, table)
+                name = quoted(f"masked {table}" if _defines(text, fold(table)) else table)
+                shadows.append(f"{name} AS ({query})")
+                renamed[fold(database), fold(table)] = name
+                masked += [f"{table}.{column}" for column in columns]
+        if not shadows:
+            return None
+        if text.at(0) != "with":
+            return MaskedQuery(f"WITH {', '.join(shadows)} {text.replacing(renamed)}", masked)
+        start = 2 if text.at(1) == "recursive" else 1
+        return MaskedQuery(f"{text[:start]} {', '.join(shadows)}, {text[start:].replacing(renamed)}", masked)
+
+
+def _defines(text: Fragment, name: str) -> bool:
+    """Return whether the query has a WITH query of this name."""
+    places = (index for index, token in enumerate(text.tokens) if token.text == name and token.depth == 0)
+    return any((text.at(index + 1), text.at(index + 2)) == ("as", "(") for index in places)
+
+
+async def _shadow(session: Session, table: str) -> tuple[str, list[str]]:
+    """Return a query for the table's readable and masked columns, and the names of the masked ones."""
+    settings = session.settings
+    database = database_name(settings)
+    view = masking_view(settings, table)
+    readable = await readable_types(session, [table.lower(), view])
+    if (database, view) not in readable:
+        problem = f"The view with the pseudonyms of {table} is missing, or uses a column that no longer exists."
+        raise Rejected("mask_broken", f"{problem} An operator must run `remit wrap` again.")
+    columns, indexes, *_ = await describe(session, database, table)
+    masked = [name for name in readable[database, view] if settings.masks(database, table, name)]
+    key = [name for name in readable[database, view] if name not in masked]
+    aliases = dict.fromkeys(readable[database, view], "v")
+    source = f"{quoted(database, view)} v"
+    primary_key = {row[1] for row in indexes if row[0] == "PRIMARY"}
+    if key and set(key) == primary_key:
+        aliases |= dict.fromkeys(readable.get((database, table), ()), "t")
+        same_row = " AND ".join(f"t.{quoted(name)} = v.{quoted(name)}" for name in key)
+        source += f" JOIN {quoted(database, table)} t ON {same_row}"
+    items = ", ".join(f"{aliases[name]}.{quoted(name)}" for name, *_ in columns if name in aliases)
+    return f"SELECT {items} FROM {source}", masked

@@ -1,0 +1,131 @@
+"""An agent's reads on MySQL and MariaDB.
+
+The reader's grants and its read-only session keep a read from writing. This module refuses what those two allow: other
+statements than queries, locks on rows, and output to a variable or a file.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Final
+
+from adapters._database.connection.session import Row, Session
+from adapters._database.mysql.errors import error_number
+from adapters._database.mysql.session import MysqlSession
+from adapters._database.mysql.text import normalized
+from adapters._database.privacy.screening import require_screened
+from adapters._database.reads.diagnostics import Explain, checked_explain, screened_write, writers_plan
+from adapters._database.reads.reader import ONLY_QUERIES, Reader
+from adapters._database.reads.results import Result, binary_text, bounded_result, listed_result, with_notes
+from adapters._database.statement.text import Fragment, tokenize
+from remit import Rejected
+
+_QUERY_STARTS: Final = ("select", "with", "values", "table", "(")
+_LOCKS: Final = (("for", "update"), ("for", "share"), ("lock", "in"))
+_EXPLAIN: Final = re.compile(
+    r"\s*(?:(?:explain|desc|describe)\b\s*|(?=analyze\b))(?P<analyze>analyze\b\s*)?(?P<format>format\s*=\s*\w+\s*)?",
+    re.I,
+)
+_DESCRIBE: Final = re.compile(r'\s*(?:explain|desc|describe)\s+(?P<table>(?:[\w$.]|`[^`]*`|"[^"]*")+)[\s;]*', re.I)
+# Others show the hash of the reader's password, or the queries of other agents.
+_SHOWABLE: Final = re.compile(
+    r"((full|extended|global|session) )*(tables|table status|columns|fields|index|indexes|keys|create (table|view)"
+    r"|databases|schemas|variables|status|engines|collation|character|charset)\b"
+)
+_WARNINGS_MAX: Final = 3
+_VIEW_NOT_EXPLAINED: Final = 1345
+_OUT_OF_RANGE: Final = 1690
+
+
+class MysqlReader(Reader):
+    """Runs the agent's text, with only its quotes and comments changed."""
+
+    def normalized(self, sql: str) -> str:
+        """Return the text for the session's mode. Raises Rejected for an executable comment or a second statement."""
+        text = tokenize(normalized(sql), "mysql")
+        end = text.find(";")
+        if any(token.text != ";" for token in text.tokens[end:]):
+            raise Rejected("invalid_sql", f"The text has several statements. {ONLY_QUERIES}")
+        statement = str(text[:end])
+        described = _DESCRIBE.fullmatch(statement)
+        return f"SHOW COLUMNS FROM {described['table']}" if described else statement
+
+    def parse_explain(self, sql: str) -> Explain | None:
+        """Return None for other statements. MariaDB's ANALYZE counts as EXPLAIN ANALYZE."""
+        match = _EXPLAIN.match(sql)
+        if match is None:
+            return None
+        prefix = f"{'EXPLAIN ANALYZE' if match['analyze'] else 'EXPLAIN'} {match['format'] or ''}"
+        return checked_explain(prefix, tokenize(sql[match.end() :], "mysql"), runs_statement=bool(match["analyze"]))
+
+    async def show(self, sql: str) -> Result:
+        """Run a SHOW about the schema or the server's state."""
+        text = tokenize(sql, "mysql")
+        subject = " ".join(token.text for token in text.tokens[1:])
+        if not _SHOWABLE.match(subject):
+            raise Rejected(
+                "permission_denied",
+                "This tool can SHOW TABLES, TABLE STATUS, COLUMNS, INDEX, CREATE TABLE, VARIABLES and STATUS. "
+                "The schema tool lists keys and triggers.",
+            )
+        async with self.database.reading() as session:
+            result = await self._result(session, sql)
+        if "variables" in text.words and "global" not in text.words:
+            note = (
+                "Remit sets sql_mode, the time zone and limits for its reads. SHOW GLOBAL VARIABLES has the server's."
+            )
+            return with_notes(result, [note])
+        return result
+
+    async def explain_write(self, explain: Explain) -> Result:
+        """Plan a write, which only the writer may do. Its transaction is never committed."""
+        sql = await screened_write(self.database, explain.statement)
+        async with self.database.writing(self.settings.read_timeout_s) as session:
+            return await listed_result(await writers_plan(session, explain, sql), self.settings)
+
+    async def query(self, session: Session, sql: str, explain: Explain | None, *, is_masked: bool = False) -> Result:
+        """Run or explain a query, and pass on the server's warnings."""
+        assert isinstance(session, MysqlSession)
+        text = tokenize(sql, "mysql")
+        if text.at(0) not in _QUERY_STARTS:
+            raise Rejected("invalid_sql", "The statement is not a query.")
+        if explain and explain.runs_statement and session.is_mariadb:
+            explain = replace(explain, prefix=explain.prefix.removeprefix("EXPLAIN "))
+        try:
+            result = await self._result(session, explain.of(sql) if explain else sql, is_screened=is_masked)
+        except Rejected as error:
+            if error_number(error) == _VIEW_NOT_EXPLAINED:
+                raise Rejected("invalid_sql", "EXPLAIN cannot be used on a view or a masked column.") from None
+            if is_masked and error_number(error) == _OUT_OF_RANGE:  # its message prints the view's expressions
+                raise Rejected(error.code, "A number is out of range.") from None
+            raise
+        if explain or session.is_running:
+            return result
+        warnings = list(dict.fromkeys(message for _, message in await session.warnings()))
+        return with_notes(result, [f"The database warned: {each.rstrip('.')}." for each in warnings[:_WARNINGS_MAX]])
+
+    async def _result(self, session: Session, sql: str, *, is_screened: bool = False) -> Result:
+        assert isinstance(session, MysqlSession)
+        _refuse_locks_and_output(tokenize(sql, "mysql"))
+        if not is_screened:
+            await require_screened(session, sql)
+        return await bounded_result(_rows(session, sql), self.settings)
+
+
+def _refuse_locks_and_output(text: Fragment) -> None:
+    if any((text.at(index), text.at(index + 1)) in _LOCKS for index in range(len(text))):
+        raise Rejected("read_only", "A read cannot lock rows.")
+    if "into" in text.words:
+        raise Rejected("read_only", "A read cannot use INTO.")
+
+
+async def _rows(session: MysqlSession, sql: str) -> AsyncGenerator[Row, None]:
+    """Yield the column names and then the rows. The session's limit lets the server stop sorting and sending early."""
+    await session.run(f"SET sql_select_limit = {session.settings.read_rows_max + 1}")
+    with session.translating(sql):
+        async with aclosing(session.columns_and_rows(sql)) as rows:
+            async for row in rows:
+                yield tuple(binary_text(value) if isinstance(value, bytes) else value for value in row)

@@ -1,0 +1,1 @@
+"""Prepares and checks a MySQL or MariaDB database, without the SUPER right."""

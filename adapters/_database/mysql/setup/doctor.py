@@ -1,0 +1,67 @@
+"""What `remit doctor` checks on MySQL and MariaDB."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from typing import Final
+
+from adapters._database.connection.client import Database
+from adapters._database.mysql.catalog import MysqlCatalog
+from adapters._database.mysql.inventory import Inventory
+from adapters._database.mysql.names import database_name
+from adapters._database.mysql.secret_columns import readable_types
+from adapters._database.mysql.setup.connection import queries_in
+from adapters._database.mysql.setup.grants import reader_rights
+from adapters._database.mysql.setup.survey import engine_warnings
+from adapters._database.privacy.masks import KEY_ROW
+from adapters._database.setup.doctor import Doctor
+from adapters._database.setup.logins import has_own_logins
+from adapters._database.setup.notes import name_list
+from adapters._database.setup.reader_check import reader_problem
+from remit import Rejected
+
+_AGAIN: Final = "Run `remit wrap NAME --database URL` again"
+
+
+class MysqlDoctor(Doctor):
+    """Checks grants, the catalog procedure and the tables' engines."""
+
+    async def reader_problem(self, client: Database) -> Rejected | None:
+        """Return the problem if the reader has too many rights."""
+        async with client.reading() as session:
+            return reader_problem(client.settings, await reader_rights(queries_in(session), client.settings))
+
+    async def warnings(self, client: Database) -> list[Rejected]:
+        """Return what limits agents. Raises Rejected if the catalog procedure cannot be trusted."""
+        settings = client.settings
+        inventory = await require_catalog(client)
+        engines = engine_warnings(settings, sorted(inventory.other_engines))
+        warnings = [Rejected("unsupported_table", message) for message in engines]
+        if has_own_logins(settings) and (new := name_list(await _new_tables(client, inventory))):
+            warnings.append(Rejected("privileges_missing", f"Agents cannot use {new} yet. {_AGAIN}."))
+        if settings.mask and not await _has_mask_key(client):
+            problem = "The masks' key is missing, so queries that use a masked column find no rows."
+            warnings.append(Rejected("mask_broken", f"{problem} {_AGAIN}."))
+        return warnings
+
+
+async def require_catalog(client: Database) -> Inventory:
+    """Return the database's objects. Raises Rejected if triggers or foreign keys may be hidden."""
+    catalog = await MysqlCatalog.open(client)
+    async with client.reading() as session:
+        return await catalog.inventory(session)
+
+
+async def _new_tables(client: Database, inventory: Inventory) -> list[str]:
+    """Return the tables that are not left out and on which the writer has no rights."""
+    database = database_name(client.settings)
+    async with client.reading_hidden() as session:
+        granted = await readable_types(session)
+    tables = sorted(name for name, kind in inventory.kinds.items() if kind == "table")
+    return [name for name in tables if (database, name) not in granted and not client.settings.hides(database, name)]
+
+
+async def _has_mask_key(client: Database) -> bool:
+    async with client.reading_hidden() as session:
+        return bool((await session.run(f"SELECT 1 FROM {client.settings.marker} WHERE `key` = $1", [KEY_ROW])).rows)

@@ -1,0 +1,92 @@
+"""Reads a login's own rights, including those of its active roles."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from adapters._database.mysql.names import database_name, is_masking_view, literal
+from adapters._database.mysql.setup.connection import Query
+from adapters._database.settings import Settings
+
+_NAME: Final = r'"(?:[^"]|"")*"|`(?:[^`]|``)*`'
+_PRIVILEGE: Final = rf"([A-Z][A-Z0-9_ ]*?)(?: \(((?:{_NAME}|[^)\"`])*)\))?"
+_GRANT: Final = re.compile(
+    rf"GRANT (?P<privileges>(?:{_NAME}|[^\"`])+?) ON (?P<schema>\*|{_NAME}|\w+)\.(?P<table>\*|{_NAME}|\w+) TO "
+)
+_HARMLESS: Final = frozenset(
+    {"USAGE", "SELECT", "EXECUTE", "REFERENCES", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
+    | {"SHOW VIEW", "SHOW DATABASES", "SHOW_ROUTINE", "SHOW CREATE ROUTINE", "REPLICATION CLIENT", "BINLOG MONITOR"}
+)
+_SYSTEM_SCHEMAS: Final = ("mysql", "performance_schema", "sys")
+_COLUMN_RIGHTS: Final = """
+SELECT table_schema, table_name, column_name, privileges FROM information_schema.columns
+WHERE table_schema = {} ORDER BY table_name, ordinal_position
+"""
+
+
+class Grant(NamedTuple):
+    """One privilege. An empty `schema`, `table` or `columns` stands for all of them."""
+
+    privilege: str
+    schema: str
+    table: str
+    columns: frozenset[str] = frozenset()
+    is_grantable: bool = False
+
+    def covers(self, database: str) -> bool:
+        """Return whether it is for the whole database. Such a grant's name can have the wildcards of LIKE."""
+        wildcards = {"%": ".*", "_": "."}
+        pattern = "".join(wildcards.get(each) or re.escape(each[-1]) for each in re.findall(r"\\?.", self.schema))
+        return not self.table and re.fullmatch(pattern or ".*", database) is not None
+
+
+async def own_grants(query: Query) -> list[Grant]:
+    """Return the login's privileges on the server, on databases and on tables."""
+    grants = []
+    for (line,) in await query("SHOW GRANTS"):
+        if match := _GRANT.match(line):
+            place = (_unquoted(match["schema"]), _unquoted(match["table"]))
+            is_grantable = " WITH GRANT OPTION" in line[match.end() :]
+            for privilege, listed in re.findall(rf"{_PRIVILEGE}(?:, ?|$)", match["privileges"]):
+                columns = frozenset(map(_unquoted, re.findall(rf"{_NAME}|[^, ]+", listed)))
+                grants.append(Grant(privilege, *place, columns, is_grantable))
+    return grants
+
+
+def missing_privileges(grants: Sequence[Grant], needed: Sequence[str], database: str) -> list[str]:
+    """Return those that the login does not have on the whole database."""
+    whole = [grant for grant in grants if grant.covers(database)]
+    held = {grant.privilege for grant in whole}
+    if "ALL PRIVILEGES" in held:
+        held |= set(needed) - {"GRANT OPTION"}
+    if any(grant.is_grantable for grant in whole):
+        held.add("GRANT OPTION")
+    return [privilege for privilege in needed if privilege not in held]
+
+
+async def reader_rights(query: Query, settings: Settings) -> list[tuple[str, str, str, str]]:
+    """Return the login's rights in the form that `reader_problem` judges."""
+    database = database_name(settings)
+    rights = []
+    for grant in await own_grants(query):
+        is_on_system = any(grant.schema == name or grant.covers(name) for name in _SYSTEM_SCHEMAS)
+        if grant.privilege == "SELECT" and grant.covers(database):  # this overrides all grants on columns
+            rights.append(("read", *settings.location.marker, ""))
+        elif grant.privilege not in _HARMLESS and is_on_system:
+            rights.append(("server", "", "", ""))
+        elif grant.privilege not in _HARMLESS and (grant.schema == database or grant.covers(database)):
+            rights.append(("write", database, grant.table or "*", ""))
+    for schema, table, column, privileges in await query(_COLUMN_RIGHTS.format(literal(database))):
+        if "insert" in privileges or "update" in privileges:
+            rights.append(("write", schema, table, ""))
+        if "select" in privileges and not is_masking_view(settings, table):
+            rights.append(("read", schema, table, column))
+    return list(dict.fromkeys(rights))
+
+
+def _unquoted(name: str) -> str:
+    if name.startswith(('"', "`")):
+        return name[1:-1].replace(name[0] * 2, name[0])
+    return "" if name == "*" else name

@@ -1,0 +1,101 @@
+"""Tries the reader and the writer as a worker would, and checks their rights."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from asyncmy.errors import MySQLError
+
+from adapters._database.mysql.address import parse_address
+from adapters._database.mysql.connecting import login_of
+from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
+from adapters._database.mysql.setup import scripts
+from adapters._database.mysql.setup.connection import connected
+from adapters._database.mysql.setup.grants import Grant, own_grants, reader_rights
+from adapters._database.mysql.setup.scripts import account, own_account
+from adapters._database.mysql.setup.survey import Survey
+from adapters._database.settings import Settings
+from adapters._database.setup.logins import has_own_logins
+from adapters._database.setup.plan import SetupError
+from adapters._database.setup.reader_check import reader_problem
+from adapters._database.setup.survey import Relation
+
+_NEW_LOGIN_FIX: Final = (
+    "Connect directly if a proxy knows only the logins that it was given, or add ?login-host=HOST to the URL to choose "
+    "the host that the logins come from. Or name existing logins with --reader and --writer."
+)
+
+
+@dataclass(frozen=True)
+class Login:
+    """An account with its grants. `rights` has the form that `reader_problem` judges."""
+
+    account: str
+    grants: Sequence[Grant] = ()
+    rights: Sequence[tuple[str, str, str, str]] = ()
+
+
+async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
+    """Log in. Raises SetupError, with the driver's error as its cause."""
+    name, password = login_of(settings, is_writer=is_writer)
+    address = parse_address(settings.url)
+    try:
+        async with connected(replace(address, database=""), name, password) as query:
+            user, _, host = (await query("SELECT CURRENT_USER()"))[0][0].rpartition("@")
+            rights = [] if is_writer else await reader_rights(query, settings)
+            login = Login(account(user, host), await own_grants(query), rights)
+    except MySQLError as error:
+        fix = _NEW_LOGIN_FIX if has_own_logins(settings) else "Check its name and password."
+        raise SetupError("login_refused", f'"{name}" cannot log in: {reason(error)}.', fix) from error
+    if user + settings.login_suffix != name:
+        problem = f'Remit logs in as "{name}", but the server treats it as "{user}".'
+        raise SetupError("login_replaced", problem, "Use the database's direct URL.")
+    return login
+
+
+async def planned_login(settings: Settings, *, is_writer: bool, is_first_run: bool) -> tuple[Login, list[str]]:
+    """Return a login, and the statements that create it if it is Remit's own and does not accept its password."""
+    if not has_own_logins(settings):
+        return await tried_login(settings, is_writer=is_writer), []
+    if not is_first_run:
+        try:
+            return await tried_login(settings, is_writer=is_writer), []
+        except SetupError as error:
+            if error_number(error) not in LOGIN_DENIED:
+                raise
+    name = own_account(settings, settings.writer if is_writer else settings.reader)
+    _, password = login_of(settings, is_writer=is_writer)
+    return Login(name), scripts.login_statements(name, password, may_exist=not is_first_run)
+
+
+def require_limited_reader(settings: Settings, found: Survey, reader: Login) -> None:
+    """Raise SetupError if the reader can write or can see what is left out."""
+    if (problem := reader_problem(settings, reader.rights)) is None:
+        return
+    if has_own_logins(settings):
+        fix = "Those rights come from PUBLIC or a role, or were added by hand. Revoke them."
+    else:
+        grants = scripts.grant_statements(settings, "new_reader", scripts.reader_grants(settings, found))
+        fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
+        fix += " ".join(f"{statement};" for statement in grants)
+    raise SetupError(problem.code, problem.message, fix)
+
+
+def readable_relations(settings: Settings, found: Survey, reader: Login, writer: Login) -> list[Relation]:
+    """Return what an existing reader can read. Raises SetupError with the grants to use if that is nothing."""
+    readable = {table for _, _, table, _ in reader.rights}
+    if readable or not found.relations:
+        return [each for each in found.relations if each.name in readable]
+    grants = " ".join(f"{statement};" for statement in table_grants(settings, found, reader, Login(writer.account)))
+    problem = f'"{settings.reader}" cannot read any table, and Remit does not change the rights of existing logins.'
+    raise SetupError("no_tables", problem, f"As the tables' owner, run: {grants}")
+
+
+def table_grants(settings: Settings, found: Survey, reader: Login, writer: Login) -> list[str]:
+    """Return the statements that give both logins their rights on the application's tables."""
+    return [
+        *scripts.grant_statements(settings, reader.account, scripts.reader_grants(settings, found), reader.grants),
+        *scripts.grant_statements(settings, writer.account, scripts.writer_grants(settings, found), writer.grants),
+    ]

@@ -1,0 +1,62 @@
+"""The SQL that masks need.
+
+The reader has no right to a masked column, and gets its keyed hash from a view of the owner. A stored function would
+need SUPER while the server writes a binary log.
+"""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from adapters._database.mysql.names import is_masking_view, literal, masked_tables, masking_view, quoted
+from adapters._database.mysql.setup.survey import Survey
+from adapters._database.privacy.masks import DIGITS, KEY_ROW, PREFIX
+from adapters._database.settings import Settings
+from adapters._database.setup.plan import SetupError
+from adapters._database.setup.survey import Relation
+
+
+def mask_statements(settings: Settings, found: Survey, reader: str) -> list[str]:
+    """Create the key and a view for each table with a masked column, and drop the views of former masks."""
+    masked = masked_tables(settings)
+    views = {masking_view(settings, table.name): table for table in found.relations if table.name in masked}
+    if len(views) != len(masked):
+        raise SetupError("usage", "A column with a dot in its name cannot be masked.", "Use --leave-out for it.")
+    former = sorted(name for name in found.own_tables if is_masking_view(settings, name) and name not in views)
+    statements = [f"DROP VIEW IF EXISTS {quoted(found.database, name)}" for name in former]
+    if views:
+        statements.append(
+            f"INSERT INTO {settings.marker} (`key`, summary, written_at) "
+            f"VALUES ({literal(KEY_ROW)}, HEX(RANDOM_BYTES(32)), UTC_TIMESTAMP()) "
+            "ON DUPLICATE KEY UPDATE summary = summary"
+        )
+    for name, table in views.items():
+        view = quoted(found.database, name)
+        statements.append(f"CREATE OR REPLACE SQL SECURITY DEFINER VIEW {view} AS {_query(settings, found, table)}")
+        statements.append(f"GRANT SELECT ON {view} TO {reader}")
+    return statements
+
+
+def _query(settings: Settings, found: Survey, table: Relation) -> str:
+    """Dropping a column breaks the views that name it. So this has only the key, if the reader can join on that."""
+    shown = [name for name in table.columns if not settings.hides(table.schema, table.name, name)]
+    key = [name for name in table.columns if (table.name, name) in found.key_columns]
+    plain = key if key and set(key) <= set(shown) else shown
+    items = [f"t.{quoted(name)}" for name in plain]
+    for name in table.columns:
+        if settings.masks(table.schema, table.name, name):
+            items.append(f"{_pseudonym(name, found.collations.get((table.name, name)))} AS {quoted(name)}")
+    return (
+        f"SELECT {', '.join(items)} FROM {quoted(table.schema, table.name)} t "
+        f"JOIN {settings.marker} k ON k.`key` = {literal(KEY_ROW)}"
+    )
+
+
+def _pseudonym(column: str, collation: str | None) -> str:
+    value = f"t.{quoted(column)}"
+    if collation:
+        value = f"CONVERT({value} USING utf8mb4)"
+    if collation and collation.endswith("_ci"):
+        value = f"LOWER({value})"
+    digest = f"SHA2(CONCAT(CAST(k.summary AS BINARY), CAST({value} AS BINARY)), 256)"
+    return f"CONCAT({literal(PREFIX)}, LEFT({digest}, {DIGITS}))"

@@ -1,0 +1,231 @@
+"""Plans the setup of a MySQL or MariaDB database, runs it, and takes it back after a failure.
+
+Each statement commits by itself, so whatever can be checked is checked before the first one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from contextlib import aclosing, contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from asyncmy.errors import MySQLError
+
+from adapters._database.connection.client import Database
+from adapters._database.connection.errors import translate
+from adapters._database.mysql.address import Address, parse_address
+from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
+from adapters._database.mysql.names import database_name
+from adapters._database.mysql.setup import scripts
+from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
+from adapters._database.mysql.setup.doctor import require_catalog
+from adapters._database.mysql.setup.grants import missing_privileges
+from adapters._database.mysql.setup.logins import (
+    planned_login,
+    readable_relations,
+    require_limited_reader,
+    table_grants,
+    tried_login,
+)
+from adapters._database.mysql.setup.masks import mask_statements
+from adapters._database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
+from adapters._database.mysql.setup.scripts import own_account
+from adapters._database.mysql.setup.survey import Survey, engine_warnings, survey
+from adapters._database.mysql.setup.url import OwnerLogin, parse_owner_url
+from adapters._database.settings import Settings
+from adapters._database.setup.leave_out import refuse_journal, usable_tables, with_leave_out
+from adapters._database.setup.logins import has_own_logins, login_settings
+from adapters._database.setup.notes import describe_leave_out, describe_tables, name_list, privacy_notes
+from adapters._database.setup.plan import ASK_ADMINISTRATOR, Plan, Request, Setup, SetupError, other_database
+from adapters._database.setup.survey import Relation
+from remit import Rejected, Unavailable
+
+_LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
+_PREFIX_CHARS_MAX: Final = 32 - len("_reader")
+_ALL_CHARACTER_CLASSES: Final = "-aZ7"
+"""Ends each new password, for servers that validate passwords."""
+
+
+class MysqlSetup(Setup):
+    """Setup by an owner who has all rights on the database and can create users."""
+
+    @contextmanager
+    def planned(self, target: str, request: Request) -> Iterator[Plan]:
+        """Connect as the owner and yield the plan. Raises SetupError."""
+        if request.all_rows or request.policy_settings or request.are_subscribers_ready:
+            problem = "--all-rows, --setting and --subscribers-have are only for PostgreSQL."
+            raise SetupError("usage", problem, "Remove them.")
+        owner = parse_owner_url(target)
+        owner = replace(owner, password=owner.password or request.variable("MYSQL_PWD"))
+        yield _plan(*_surveyed(owner, request), request)
+
+    def removal_statements(self, settings: Settings) -> list[str]:
+        """Drop the views, the procedure, the marker table and Remit's own logins."""
+        return scripts.removal_statements(settings)
+
+    def script(self, statements: Sequence[str]) -> str:
+        """Return the statements as a file for `mysql` or `mariadb`, which would split a procedure at each semicolon."""
+        lines = []
+        for statement in (*SESSION_STATEMENTS, *statements):
+            lines += ["DELIMITER ;;", f"{statement};;", "DELIMITER ;"] if ";" in statement else [f"{statement};"]
+        return "\n".join(lines)
+
+
+def _surveyed(owner: OwnerLogin, request: Request) -> tuple[OwnerLogin, Survey]:
+    """Read the catalog, and ask for the password if the server wants one."""
+    try:
+        return owner, asyncio.run(_survey(owner, request))
+    except MySQLError as error:
+        needs_password = not owner.password and error_number(error) in LOGIN_DENIED
+        if needs_password and (password := request.ask_password(owner.user)):
+            return _surveyed(replace(owner, password=password), request)
+        fix = "Set MYSQL_PWD." if needs_password else "Check the URL and the password."
+        if "CERTIFICATE_VERIFY_FAILED" in reason(error):
+            fix = "Use the host name in the server's certificate, and add ssl-ca=FILE with your provider's authority."
+        raise SetupError("cannot_connect", f"Cannot connect to the database: {reason(error)}.", fix) from None
+
+
+async def _survey(owner: OwnerLogin, request: Request) -> Survey:
+    async with connected(owner.address, owner.user, owner.password) as query:
+        ((version,),) = await query("SELECT VERSION()")
+        require_version(version, has_masks=bool(request.mask))
+        try:
+            return await survey(query, (request.saved or request).marker_schema)
+        except MySQLError as error:
+            problem = f"Cannot read the database's catalog: {reason(error)}."
+            raise SetupError("setup_failed", problem, f"Nothing was changed. {ASK_ADMINISTRATOR}") from None
+
+
+def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
+    require_writable(found)
+    settings = _settings(owner, found, request)
+    has_marker = settings.location.marker[1] in found.own_tables
+    if saved := request.saved:
+        is_same_place = saved.describe() == settings.describe()
+        if database_name(saved) != found.database or not (has_marker or is_same_place):
+            raise other_database(saved)
+    settings = with_leave_out(settings, found.relations, request.leave_out, request.include, request.mask, found.flow)
+    refuse_journal(settings, found.relations)
+    reader, new_reader = asyncio.run(planned_login(settings, is_writer=False, is_first_run=saved is None))
+    writer, new_writer = asyncio.run(planned_login(settings, is_writer=True, is_first_run=saved is None))
+    creation = [*new_reader, *new_writer]
+    if not request.is_for_administrator:
+        require_owner_rights(settings, found, creates_logins=bool(creation))
+    statements = [*creation, *scripts.object_statements(settings, found, reader.account, writer.account)]
+    offered = found.relations
+    if has_own_logins(settings):
+        statements += table_grants(settings, found, reader, writer)
+    else:
+        require_limited_reader(settings, found, reader)
+        offered = readable_relations(settings, found, reader, writer)
+    statements += mask_statements(settings, found, reader.account)
+    notes = _table_notes(settings, found, offered) + _server_notes(owner.address, found, request)
+    if creation and request.is_for_administrator:
+        notes.append("This SQL contains the passwords of the new logins. Keep it secret.")
+    return Plan(
+        settings,
+        statements,
+        notes,
+        run=lambda: asyncio.run(_run(owner, settings, found, statements, is_first_run=saved is None)),
+        take_back=lambda: asyncio.run(_take_back(owner, settings)),
+        revised=partial(_plan, owner, found),
+        creates_marker=not has_marker,
+    )
+
+
+def _settings(owner: OwnerLogin, found: Survey, request: Request) -> Settings:
+    user, _, host = found.account.rpartition("@")
+    address = replace(
+        owner.address,
+        scheme="mariadb" if found.is_mariadb else "mysql",
+        database=found.database,
+        login_host=_login_host(owner.address.login_host, host, request.saved),
+    )
+    name, _, random = request.marker_schema.rpartition("_")
+    fitted = replace(
+        request,
+        marker_schema=f"{name[: _PREFIX_CHARS_MAX - len(random) - 1]}_{random}",
+        new_password=lambda: request.new_password() + _ALL_CHARACTER_CLASSES,
+    )
+    suffix = owner.user.removeprefix(user) if owner.user.startswith(f"{user}@") else ""
+    return Settings(**dict(request.saved or {}) | login_settings(fitted, suffix) | {"url": address.url})
+
+
+def _login_host(given: str, owners_host: str, saved: Settings | None) -> str:
+    """A local owner gets local logins. An anonymous local account would take precedence over logins for any host."""
+    if saved is None:
+        return given or (owners_host if owners_host in _LOCAL_HOSTS else "")
+    kept = parse_address(saved.url).login_host
+    if given not in ("", kept or "%"):
+        raise SetupError("exists", "This name already has logins for another host.", "Unwrap it first.")
+    return kept
+
+
+def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation]) -> list[str]:
+    notes = describe_tables(settings, offered) + describe_leave_out(settings, found.relations)
+    notes += privacy_notes(settings, {name: found.flow.types[name] for name in usable_tables(settings, offered)})
+    if settings.mask:
+        notes.append(
+            "Masks use views. After dropping or renaming a masked column or its table, run this again, because "
+            "mysqldump stops at a broken view."
+        )
+    functions = name_list(each.name for each in found.routines if each.kind == "FUNCTION")
+    if functions and has_own_logins(settings):
+        notes.append(
+            f"Stored functions can return left-out values, so setup does not let reads call {functions}. To allow one, "
+            f"run: GRANT EXECUTE ON FUNCTION name TO {own_account(settings, settings.reader)};"
+        )
+    return notes + engine_warnings(settings, found.other_engines)
+
+
+def _server_notes(address: Address, found: Survey, request: Request) -> list[str]:
+    definer = "whoever runs this SQL" if request.is_for_administrator else found.account
+    notes = [f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account."]
+    if missing_privileges(found.grants, ["SELECT", "TRIGGER"], found.database):
+        notes.append(
+            "This login may not see all tables and triggers. Agents get only the tables that it sees, and copies that "
+            "a hidden trigger makes of a left-out column stay readable unless you add --leave-out."
+        )
+    if not (found.is_encrypted or address.host in _LOCAL_HOSTS):
+        notes.append("The connection has no TLS, so rows and the new logins' passwords cross the network unencrypted.")
+    return notes
+
+
+async def _run(
+    owner: OwnerLogin, settings: Settings, found: Survey, statements: Sequence[str], *, is_first_run: bool
+) -> None:
+    try:
+        await _execute(owner, statements)
+    except MySQLError as error:
+        state = "Nothing remains of it." if is_first_run else "Some grants may have changed, so run it again."
+        problem = f"The server refused the setup: {translate(error, settings).message}"
+        raise SetupError("setup_failed", problem, f"{state} If a right is missing, add --print-sql.") from None
+    await tried_login(settings, is_writer=True)
+    require_limited_reader(settings, found, await tried_login(settings, is_writer=False))
+    await _try_catalog(settings)
+
+
+async def _try_catalog(settings: Settings) -> None:
+    async with aclosing(Database(settings)) as client:
+        try:
+            await require_catalog(client)
+        except (Rejected, Unavailable) as error:
+            raise SetupError("setup_failed", error.message, ASK_ADMINISTRATOR) from None
+
+
+async def _take_back(owner: OwnerLogin, settings: Settings) -> None:
+    removal = scripts.removal_statements(settings)
+    try:
+        await _execute(owner, removal)
+    except MySQLError as error:
+        problem = f"Setup failed, and its logins and marker table may remain: {reason(error)}."
+        raise SetupError("setup_unfinished", problem, f"To remove them, run: {'; '.join(removal)};") from None
+
+
+async def _execute(owner: OwnerLogin, statements: Sequence[str]) -> None:
+    async with connected(owner.address, owner.user, owner.password) as query:
+        for statement in statements:
+            await query(statement)

@@ -1,0 +1,67 @@
+"""Refuses a server or an owner that setup cannot work with, before it changes anything."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from adapters._database.mysql.names import quoted
+from adapters._database.mysql.setup.grants import missing_privileges
+from adapters._database.mysql.setup.scripts import account
+from adapters._database.mysql.setup.survey import Survey
+from adapters._database.settings import Settings
+from adapters._database.setup.plan import SetupError
+
+_MYSQL_MIN: Final = (8, 0)
+_MARIADB_MIN: Final = (10, 6)
+_MARIADB_MASKS_MIN: Final = (10, 10)
+"""The first release with RANDOM_BYTES, which makes the masks' key."""
+_IMITATIONS: Final = re.compile(r"tidb|vitess|planetscale|oceanbase", re.I)
+# The catalog procedure runs with the owner's rights, and sees triggers only with TRIGGER.
+_OWNER_PRIVILEGES: Final = (
+    *("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "TRIGGER"),
+    *("CREATE ROUTINE", "ALTER ROUTINE", "EXECUTE", "GRANT OPTION"),
+)
+
+
+def require_version(version: str, *, has_masks: bool) -> None:
+    """Raise SetupError for an old release, or for another product that speaks MySQL's protocol."""
+    number = tuple(map(int, re.findall(r"\d+", version)[:2]))
+    is_mariadb = "mariadb" in version.lower()
+    if _IMITATIONS.search(version) or number < (_MARIADB_MIN if is_mariadb else _MYSQL_MIN):
+        fix = "Remit needs InnoDB on MySQL 8.0 or MariaDB 10.6, or on a later release."
+        raise SetupError("unsupported_database", f"The server's version, {version}, is not supported.", fix)
+    if has_masks and is_mariadb and number < _MARIADB_MASKS_MIN:
+        raise SetupError("unsupported_database", "Masks need MariaDB 10.10 or later.", "Use --leave-out instead.")
+
+
+def require_writable(found: Survey) -> None:
+    """Raise SetupError if the server would refuse every write."""
+    if found.is_read_only:
+        raise SetupError("setup_failed", "The server is read-only.", "Use the URL of the primary server.")
+    if found.logs_statements:
+        problem = "The server has binlog_format = STATEMENT, so InnoDB would refuse Remit's READ COMMITTED writes."
+        raise SetupError("setup_failed", problem, "Set binlog_format to ROW or MIXED.")
+
+
+def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: bool) -> None:
+    """Raise SetupError with the grants that the owner lacks."""
+    user, _, host = found.account.rpartition("@")
+    owner = account(user, host)
+    needed = (*_OWNER_PRIVILEGES, "CREATE VIEW") if settings.mask else _OWNER_PRIVILEGES
+    missing = missing_privileges(found.grants, needed, found.database)
+    grants = [f"GRANT {', '.join(missing)} ON {_granted_name(found)}.* TO {owner};"] if missing else []
+    on_server = [grant for grant in found.grants if not grant.schema]
+    if creates_logins and missing_privileges(on_server, ["CREATE USER"], found.database):
+        missing.append("CREATE USER")
+        grants.append(f"GRANT CREATE USER ON *.* TO {owner};")
+    if missing:
+        problem = f'"{user}" lacks {", ".join(missing)}, which setup needs. Nothing was changed.'
+        fix = "Use an administrator's login, or add --print-sql and give them the SQL. Or have them run: "
+        raise SetupError("setup_failed", problem, fix + " ".join(grants))
+
+
+def _granted_name(found: Survey) -> str:
+    """The server uses only one of an account's grants on a database, so a new right must go to the existing one."""
+    names = (grant.schema for grant in found.grants if grant.schema and grant.covers(found.database))
+    return quoted(next(names, found.database))
