@@ -191,7 +191,7 @@ def _groups(claims: Mapping[str, Any], name: str) -> tuple[str, ...] | None:
     for part in [name] if name in claims else name.split("."):
         value = value.get(part) if isinstance(value, Mapping) else None
     if isinstance(value, str):
-        return (value,)
+        value = [value]
     if isinstance(value, list):
-        return tuple(each for each in value if isinstance(each, str))
+        return tuple(each for each in value if isinstance(each, str) and each.isprintable())
     return None

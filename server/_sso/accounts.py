@@ -22,7 +22,7 @@ from server._sso.provider import load_refresh_token, save_refresh_token, sso_of
 from server.admin._invitations import FOLDER as INVITATIONS_FOLDER
 from server.admin._operator_config import edit_config, set_passkeys
 from server.configuration._sso.memberships import Membership, changing_memberships, read_memberships
-from server.configuration._sso.sections import LinkSection
+from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import PasskeySection, Settings

@@ -12,7 +12,7 @@ from server._sso.provider import sso_of
 from server.admin._operator_config import edit_config, set_passkeys
 from server.configuration._sso.access import approval_limits, granted_by
 from server.configuration._sso.memberships import Membership, Standing, read_memberships, standing_of
-from server.configuration._sso.sections import LinkSection
+from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import PasskeySection, Settings

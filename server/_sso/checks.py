@@ -10,7 +10,7 @@ from adapters._openid import WITHDRAWN, OpenIdProvider, ProviderError
 from server._sso.accounts import linked_people
 from server._sso.provider import connect, delete_refresh_token, load_refresh_token, save_refresh_token, sso_of
 from server.configuration._sso.memberships import changing_memberships, read_memberships
-from server.configuration._sso.sections import LinkSection
+from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config
 from server.machine import SystemClock
 

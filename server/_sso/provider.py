@@ -9,7 +9,7 @@ from adapters._openid import OpenIdProvider, Registration
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import read_private_file
 from server.configuration._sso.memberships import write_private_file
-from server.configuration._sso.sections import SsoSection
+from server.configuration._sso_sections import SsoSection
 from server.configuration.loader import Config
 from server.configuration.settings import Settings
 from server.exits import CommandFailed

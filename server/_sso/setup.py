@@ -14,7 +14,7 @@ from server._sso.approvers import link_of
 from server._sso.provider import connect, delete_refresh_token, sso_of
 from server.admin._operator_config import edit_config
 from server.configuration._sso.memberships import read_memberships, write_private_file
-from server.configuration._sso.sections import ALL_SYSTEMS, GroupSection, SsoSection
+from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for
 from server.configuration.loader import Config
 from server.configuration.settings import Settings

@@ -29,7 +29,9 @@ def change_access(
     def edit_document(document: Any, settings: Settings) -> None:
         before = settings.operator[named_operator(settings, name)]
         after = [role.value for role in OperatorRole if roles.get(role, role in before.roles)]
-        if not after:
+        if before.sso is not None and before.sso.follows_groups:
+            _check_only_ends_confirmation(settings, name, roles, limits)
+        elif not after:
             fix = f"To end their access, run `remit people remove {name}`."
             raise CommandFailed("usage", f"{name} would have no role left.", fix, ExitCode.USAGE)
         if OperatorRole.APPROVE not in after and operators_with_role(settings, OperatorRole.APPROVE) == (name,):
@@ -43,6 +45,16 @@ def change_access(
 
     edit_config(home, edit_document)
     return load_config(home).settings.operator[name]
+
+
+def _check_only_ends_confirmation(
+    settings: Settings, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
+) -> None:
+    """Refuse a change that the person's groups would override."""
+    is_trusted = settings.sso is not None and settings.sso.trust_approvers
+    if is_trusted or limits is not None or roles != {OperatorRole.APPROVE: False}:
+        fix = f"Change their groups at the provider. Confirm an approver with `remit sso confirm {name} CODE`."
+        raise CommandFailed("sso_decides", f"Single sign-on decides the access of {name}.", fix, ExitCode.USAGE)
 
 
 def set_team_rules(home: Path, which: str) -> None:

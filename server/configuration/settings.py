@@ -16,7 +16,7 @@ from adapters.transport.network import LOOPBACK, Proxy
 from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
-from server.configuration._sso.sections import LinkSection, SsoSection
+from server.configuration._sso_sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
 from server.configuration.listeners import (
     ConfigSection,

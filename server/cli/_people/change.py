@@ -45,16 +45,11 @@ def change(
     async def run_change(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)
         person = named_operator(settings, name)
-        link = settings.operator[person].sso
-        if link is not None and link.follows_groups:
-            message = f"The roles and systems of {person} follow their groups at your identity provider."
-            fix = "Change their groups there, or see `remit sso --help`."
-            raise CommandFailed("usage", message, fix, ExitCode.USAGE)
         limits = limits_for(settings, distinct_values(system)) if system or all_systems else None
         section = change_access(at.config.home, person, roles, limits)
         signed_out = await sign_out_excess_agents(at, person)
         access = section.model_dump(mode="json", include={"roles", "intents", "sites"})
-        lines = [f"{person} can now {describe_access(access)}."]
+        lines = [f"{person} can now {describe_access(section.model_dump())}."]
         if OperatorRole.ISSUE in section.roles:
             lines.append("With the issue role, they can still give any agent access to any system.")
         if signed_out:

@@ -10,6 +10,12 @@ _ABILITIES: Final = {"use": "use agents", "approve": "approve"}
 
 def describe_access(section: Mapping[str, Any]) -> str:
     """Return, for example, `use agents and approve on shop`."""
+    use_systems = section.get("use_systems")
+    if use_systems and "use" in section["roles"]:
+        using = describe_access({"roles": ["use"], "intents": None if "*" in use_systems else use_systems})
+        if "approve" not in section["roles"]:
+            return using
+        return f"{using}, and {describe_access({**section, 'roles': ['approve']})}"
     abilities = [text for role, text in _ABILITIES.items() if role in section["roles"]]
     if not abilities:
         return "neither use agents nor approve"

@@ -1,1 +1,1 @@
-"""The settings of single sign-on, and the roles that the provider's groups give."""
+"""The roles that a single sign-on provider's groups give."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from server.configuration._sso.memberships import Memberships, Standing, read_memberships, standing_of
-from server.configuration._sso.sections import ALL_SYSTEMS, GroupSection, SsoSection
+from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import OperatorSection, Settings

@@ -20,7 +20,7 @@ from server._sso import accounts
 from server._sso.accounts import SignIn
 from server._sso.approvers import awaits_confirmation
 from server._sso.provider import CALLBACK_PATH, connect, load_refresh_token, sso_of
-from server.configuration._sso.sections import LinkSection
+from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config, ConfigError
 from server.configuration.settings import OperatorSection, PasskeySection
 from server.console._sso.steps import Steps, browser_of, remember_browser
@@ -36,6 +36,10 @@ LogIn = Callable[[Request, Response, str, OperatorSection], None]
 log = logging.getLogger("remit.sso")
 
 
+def _new_verifier() -> str:
+    return new_secret() + new_secret()  # PKCE requires at least 43 characters
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
     """A visit to the provider. `to` is the page to open afterwards, and `links` the person who is linking."""
@@ -45,7 +49,7 @@ class Attempt:
     adds_passkey: bool = False
     asks_consent: bool = False
     nonce: str = field(default_factory=new_secret, repr=False)
-    verifier: str = field(default_factory=new_secret, repr=False)
+    verifier: str = field(default_factory=_new_verifier, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -148,7 +152,7 @@ class SsoPages:
         sign_in = await _verified_sign_in(self._current().config, request.query_params, attempt)
         config = self._current().config
         if not attempt.asks_consent and _lacks_refresh_token(config, sign_in):
-            again = replace(attempt, asks_consent=True, nonce=new_secret(), verifier=new_secret())
+            again = replace(attempt, asks_consent=True, nonce=new_secret(), verifier=_new_verifier())
             return await self._redirect(request, again)
         if attempt.links is not None:
             accounts.link_account(config.home, attempt.links, sign_in)
