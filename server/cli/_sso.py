@@ -116,6 +116,8 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
     output.show(section.model_dump(mode="json") | document, *shown)
     if unlinked:
         output.note(f"Ask these people to link their account on the console's Passkeys page: {', '.join(unlinked)}.")
+        if not section.invited_only:
+            output.note("Until then, they could join again under another name. --invited-only prevents that.")
 
 
 @sso.command("confirm")

@@ -28,6 +28,12 @@ def refusal(page):
     return re.search(r'data-code="(\w+)"', page.text)[1]
 
 
+def age_checks(home, seconds):
+    with changing_memberships(home) as memberships:
+        for key, each in memberships.items():
+            memberships[key] = each.model_copy(update={"checked_at_ms": each.checked_at_ms - seconds * 1000})
+
+
 class Person(Device):
     """A browser with a passkey device and a cookie jar. After `logs_in`, it signs with that operator's key file."""
 
@@ -91,14 +97,9 @@ class Server:
     def roles(self, name):
         return set(self.section(name).roles)
 
-    def age_checks(self, seconds):
-        with changing_memberships(self.desk.home) as memberships:
-            for key, each in memberships.items():
-                memberships[key] = each.model_copy(update={"checked_at_ms": each.checked_at_ms - seconds * 1000})
-
     async def check(self):
         """Run the console's next check."""
-        self.age_checks(300)
+        age_checks(self.desk.home, 300)
         return await check_due_accounts(load_config(self.desk.home), asyncio.Event())
 
 

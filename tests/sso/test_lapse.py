@@ -8,6 +8,7 @@ from server.machine import SystemClock
 from server.operators import ConfiguredOperators, approvers_of
 from tests.integration.team.conftest import rename
 from tests.operating.test_connectors import issuer
+from tests.sso.conftest import age_checks
 
 pytestmark = [pytest.mark.services, pytest.mark.xdist_group("sso-lapse")]
 LAPSE_S = 12 * 3_600
@@ -62,7 +63,7 @@ async def test_a_rule_stops_when_its_signer_leaves_the_group(server):
     assert server.team.names() == ["x", "b", "c"]
     server.provider.set_account("u1", "dba")
     await server.check()
-    await server.desk.asks("reject", waiting["command_id"], "--reason", "late", "--operator", "olivia")
+    agent = await server.team.agent("dan.codex")
     await agent.ended(await agent.propose("shop_sql", rename("z", 3)))
     assert server.team.names()[2] == "z"
 
@@ -77,7 +78,7 @@ async def test_an_outage_signs_nobody_out(server):
         tokens = await flow.refresh(tokens)
         assert await eva.logs_in_with_passkey() is None
 
-        server.age_checks(LAPSE_S)
+        age_checks(server.desk.home, LAPSE_S)
         assert (await flow.refresh(tokens))["error"] == "temporarily_unavailable"
         assert {"sso_check_overdue", "sso_provider_failed"} <= await symptoms(server)
         server.provider.set_faults()
