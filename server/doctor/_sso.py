@@ -14,6 +14,8 @@ from server.configuration._sso.memberships import Standing
 from server.configuration.loader import Config, ConfigError
 from server.exits import CommandFailed
 
+_WITHDRAWN = (Standing.WITHDRAWN, Standing.NO_GROUP)
+
 
 async def check_sso(config: Config, *, offline: bool) -> list[Symptom]:
     """Check a home that has an `[sso]` section. `offline` skips the provider."""
@@ -50,6 +52,11 @@ def _check_settings(config: Config) -> Iterator[Symptom]:
 
 def _check_people(config: Config) -> Iterator[Symptom]:
     people = describe_linked_people(config)
+    yield from _warning(
+        "sso_access_withdrawn",
+        [each.name for each in people if each.follows_groups and each.standing in _WITHDRAWN],
+        "If they have left, run `remit people remove NAME`. Otherwise check their groups, and have them log in again.",
+    )
     yield from _warning(
         "sso_check_overdue",
         [each.name for each in people if each.standing is Standing.OVERDUE],

@@ -39,6 +39,7 @@ async def test_the_next_check_ends_sessions_renewals_and_unused_approvals(server
             server.provider.set_account("eva", "alumni")
         assert await server.check()
         assert (await flow.refresh(tokens))["error"] == "invalid_grant"
+        assert "sso_access_withdrawn" in await symptoms(server)
         assert not await eva.has_session()
         assert await eva.logs_in_with_passkey() == "sso_required"
         await server.run("resume", status["command_id"], "--operator", "olivia")
@@ -63,7 +64,7 @@ async def test_a_rule_stops_when_its_signer_leaves_the_group(server):
     assert server.team.names() == ["x", "b", "c"]
     server.provider.set_account("u1", "dba")
     await server.check()
-    agent = await server.team.agent("dan.codex")
+    agent = await server.team.agent("ben.cursor")
     await agent.ended(await agent.propose("shop_sql", rename("z", 3)))
     assert server.team.names()[2] == "z"
 

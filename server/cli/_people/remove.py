@@ -32,5 +32,11 @@ def remove(
         ended = await remove_person(at, name)
         output.show({"name": name, "ended": asdict(ended)}, *map(text_line, ended.lines(name)))
         note_other_hosts(at, output)
+        sso, person = at.config.settings.sso, at.config.settings.operator.get(name)
+        if sso and not sso.invited_only and person and person.sso is None:
+            output.note(
+                f"{name} had not linked a single sign-on account, so Remit can refuse it only by its name. "
+                "Remove them from the groups at your provider too."
+            )
 
     with_installation(home, run_remove, urgent=True)
