@@ -206,7 +206,7 @@ def test_unknown_role_is_a_configuration_error(desk: Desk) -> None:
     done = desk.remit("ls")
     assert (done.error, done.code) == ("config_invalid", 1)
     assert "roles" in done.document["error"]["message"]
-    assert {role.value for role in OperatorRole} == set(ALL)
+    assert {role.value for role in OperatorRole} == {*ALL, "use"}
 
 
 @pytest.mark.behaviour("threat.37")
