@@ -6,7 +6,10 @@ import inspect
 from abc import ABC
 from functools import cache
 from importlib import import_module
-from typing import ClassVar, Self, cast
+from typing import ClassVar, Final, Self, cast
+
+KINDS: Final = ("postgresql", "mysql", "sqlite")
+"""The databases' folders."""
 
 
 class Part(ABC):

@@ -6,11 +6,13 @@ import platform
 import sqlite3
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
 from tests.benchmarks import (
     daily,
     database,
+    database_mysql,
     database_setup,
     governed,
     history,
@@ -38,6 +40,8 @@ SECTIONS = {
     "plans": plans.report,
     "wrapped": wrapped_call.report,
     "database": database.report,
+    "mysql": partial(database_mysql.report, "mysql"),
+    "mariadb": partial(database_mysql.report, "mariadb"),
     "tables": database_setup.report,
     "sqlite": throughput.on_sqlite,
     "postgresql": throughput.on_postgresql,

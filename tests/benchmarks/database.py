@@ -28,6 +28,7 @@ MANY = 10 * FEW
 ONE_ROW_ROUNDS = max(2, int(20 * SCALE))
 BULK_ROUNDS = max(1, int(5 * SCALE))
 READ_ROUNDS = max(5, int(100 * SCALE))
+EXPECTED_CREDITS = [(ONE_ROW_ROUNDS + 1,), (ONE_ROW_ROUNDS + 1 + (BULK_ROUNDS + 1) * (FEW + MANY),)]
 TABLE = """
 CREATE TABLE {name} (id integer PRIMARY KEY, name text, email text, credit numeric(10, 2), joined timestamptz);
 INSERT INTO {name} SELECT n, 'Customer ' || n, n || '@example.com', 0, now() FROM generate_series(1, {rows}) n;
@@ -47,8 +48,7 @@ def report(folder):
         laptop.remit("wrap", "shop", "--database", url, "--yes")
         with laptop.up():
             asyncio.run(report_changes(laptop))
-            expected = [(ONE_ROW_ROUNDS + 1,), (ONE_ROW_ROUNDS + 1 + (BULK_ROUNDS + 1) * (FEW + MANY),)]
-            assert [server.sql(f"SELECT sum(credit) FROM {name}", "shop")[0] for name in TABLES] == expected
+            assert [server.sql(f"SELECT sum(credit) FROM {name}", "shop")[0] for name in TABLES] == EXPECTED_CREDITS
             asyncio.run(report_page(laptop))
             asyncio.run(report_read(laptop, [peer_program(), url]))
 

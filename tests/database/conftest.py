@@ -1,7 +1,7 @@
 """A fresh database for each test. TEST_POSTGRESQL selects PostgreSQL's release.
 
 `pg` and `lite` are one database each, and `db` runs a test on both. `my` runs it on MySQL and MariaDB, and `any_db` on
-all four.
+all four. The mark `on_all_databases` extends `db`, and the fixtures that use it, to all four.
 """
 
 import functools
@@ -14,6 +14,8 @@ from tests.database.beds import MysqlBed, PostgresqlBed, SqliteBed
 from tests.testbeds import mysql_server
 
 MYSQL_PRODUCTS = [pytest.param(name, marks=pytest.mark.services) for name in ("mysql", "mariadb")]
+ALL_DATABASES = [pytest.param("pg", marks=pytest.mark.services), "lite", *MYSQL_PRODUCTS]
+on_all_databases = pytest.mark.parametrize("db", ALL_DATABASES, indirect=True)
 
 
 @pytest.fixture
@@ -31,9 +33,20 @@ async def lite(tmp_path):
     await bed.aclose()
 
 
-@pytest.fixture(params=[pytest.param("pg", marks=pytest.mark.services), "lite"])
+@pytest.fixture(params=ALL_DATABASES[:2])
 def db(request):
-    return request.getfixturevalue(request.param)
+    return _portable_bed(request)
+
+
+@pytest.fixture(params=ALL_DATABASES)
+def any_db(request):
+    return _portable_bed(request)
+
+
+def _portable_bed(request):
+    if request.param in ("pg", "lite"):
+        return request.getfixturevalue(request.param)
+    return request.getfixturevalue("new_mysql_bed")(request.param, is_portable=True)
 
 
 @pytest.fixture(scope="session")
@@ -67,10 +80,3 @@ async def new_mysql_bed(mysql_servers):
 @pytest.fixture(params=MYSQL_PRODUCTS)
 def my(request, new_mysql_bed):
     return new_mysql_bed(request.param)
-
-
-@pytest.fixture(params=[pytest.param("pg", marks=pytest.mark.services), "lite", *MYSQL_PRODUCTS])
-def any_db(request, new_mysql_bed):
-    if request.param in ("pg", "lite"):
-        return request.getfixturevalue(request.param)
-    return new_mysql_bed(request.param, is_portable=True)

@@ -8,6 +8,7 @@ import pytest
 
 from execution.api.model import Conflict
 from tests.connectors import connected
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import SHOP, Writer, arguments
 from tests.integration.wrapped.test_restore import back_up, operator, restored
@@ -21,12 +22,13 @@ def balance(db):
 
 def as_written_by_0_4_0(writer):
     marker = writer.client.settings.marker
-    for key, summary in writer.db.sql(f"SELECT key, summary FROM {marker}"):
+    for key, summary in writer.db.sql(f'SELECT "key", summary FROM {marker}'):
         counts = {name: value for name, value in json.loads(summary).items() if name not in ("command", "undone")}
-        writer.db.sql(f"UPDATE {marker} SET summary = '{json.dumps(counts)}' WHERE key = '{key}'")
+        writer.db.sql(f"UPDATE {marker} SET summary = '{json.dumps(counts)}' WHERE \"key\" = '{key}'")
 
 
 @pytest.mark.parametrize("is_old", [False, True])
+@on_all_databases
 async def test_a_new_command_with_a_lost_key_is_announced_written_and_undone(db, is_old):
     writer = Writer(db, SHOP)
     unwarned = await writer.propose(CREDIT, key="k")
@@ -53,6 +55,7 @@ async def test_a_new_command_with_a_lost_key_is_announced_written_and_undone(db,
 
 
 @pytest.mark.parametrize("is_old", [False, True])
+@on_all_databases
 async def test_an_undone_write_is_no_success_and_is_neither_applied_nor_undone_again(db, is_old):
     writer = Writer(db, SHOP)
     written = await writer.run(CREDIT)
@@ -72,6 +75,7 @@ async def test_an_undone_write_is_no_success_and_is_neither_applied_nor_undone_a
 
 
 @pytest.mark.slow
+@on_all_databases
 async def test_a_change_that_was_undone_after_the_backup_is_written_when_it_is_proposed_again(db, tmp_path):
     db.sql(SHOP)
     desk = await asyncio.to_thread(home_for, db, tmp_path)
@@ -87,6 +91,7 @@ async def test_a_change_that_was_undone_after_the_backup_is_written_when_it_is_p
     assert balance(db) == 130
 
 
+@on_all_databases
 async def test_a_retry_is_a_duplicate_unless_it_sets_the_same_values_on_the_same_rows(db, tmp_path):
     db.sql("CREATE TABLE coupon (id integer PRIMARY KEY, owner integer); INSERT INTO coupon (id) VALUES (1), (2), (3)")
     give = arguments("UPDATE coupon SET owner = 41 WHERE id = (SELECT min(id) FROM coupon WHERE owner IS NULL)")

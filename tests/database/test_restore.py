@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.connectors import connected
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import arguments, numbers
 from tests.integration.wrapped.profiled import until
@@ -88,6 +89,7 @@ async def test_a_plan_whose_rows_have_changed_cannot_continue(db, tmp_path):
     assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [5, 5, 5, 5, 0]
 
 
+@on_all_databases
 async def test_a_transfer_that_was_reversed_after_the_backup_cannot_continue(db, tmp_path, monkeypatch):
     db.sql("CREATE TABLE account (id integer PRIMARY KEY, credit integer); INSERT INTO account VALUES (1, 100), (2, 0)")
     desk = await asyncio.to_thread(home_for, db, tmp_path)

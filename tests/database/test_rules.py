@@ -3,6 +3,7 @@
 import asyncio
 
 from tests.connectors import connected
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import arguments, numbers
 from tests.documented_rules import add_documented_rule
@@ -15,6 +16,7 @@ INSERT INTO login VALUES (1, 'c8');
 """
 
 
+@on_all_databases
 async def test_the_rule_for_contact_details_allows_no_other_change(db, tmp_path):
     db.sql(SCHEMA)
     desk = await asyncio.to_thread(home_for, db, tmp_path)

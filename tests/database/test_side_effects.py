@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.connectors import call, connected, message
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.test_write_statements import serial, stamp, trigger
 from tests.database.writing import SHOP, Writer, arguments, dump, hiding
@@ -32,9 +33,11 @@ def nested_deletion(db):
 
 
 @pytest.mark.parametrize("is_large", [False, True])
+@on_all_databases
 async def test_a_total_follows_or_the_undo_reports_the_difference(db, is_large, monkeypatch):
     if is_large:
         monkeypatch.setattr("adapters._database.postgresql.side_effects.SCANNED_BYTES_MAX", 0)
+        monkeypatch.setattr("adapters._database.mysql.table_comparison.SCANNED_ROWS_MAX", 0)
     writer = Writer(db, forum(db))
     voted = await writer.run("INSERT INTO vote VALUES (4, 1)")
     assert voted.result.notice == "Triggers also changed 1 row of author (score)."
@@ -52,6 +55,7 @@ async def test_a_total_follows_or_the_undo_reports_the_difference(db, is_large, 
     assert await undo.operation.lookup(undo.call) == undo.result
 
 
+@on_all_databases
 async def test_timestamps_counters_and_audit_rows_are_reported_without_a_second_approval(db):
     writer = Writer(
         db,
@@ -72,28 +76,30 @@ async def test_timestamps_counters_and_audit_rows_are_reported_without_a_second_
     assert "HASH" not in repr((written.result, undo.preview, undo.result))
 
 
+@on_all_databases
 async def test_rows_that_the_undos_triggers_bring_back_need_no_second_approval(db):
     indexed = "INSERT INTO search (word) VALUES (NEW.name)"
     writer = Writer(
         db,
         f"""CREATE TABLE item (id integer PRIMARY KEY, name text);
-        CREATE TABLE search (id {serial(db)}, word text, rank integer DEFAULT 0);
+        CREATE TABLE search (id {serial(db)}, word text, score integer DEFAULT 0);
         {trigger(db, "indexed", "AFTER INSERT", "item", indexed)}
         {trigger(db, "dropped", "AFTER DELETE", "item", "DELETE FROM search WHERE word = OLD.name")}
-        INSERT INTO item VALUES (1, 'a'), (2, 'b'); UPDATE search SET rank = 5 WHERE word = 'b'""",
+        INSERT INTO item VALUES (1, 'a'), (2, 'b'); UPDATE search SET score = 5 WHERE word = 'b'""",
     )
     deleted = await writer.run("DELETE FROM item WHERE id = 1")
     assert db.sql("SELECT word FROM search") == [("b",)]
     await deleted.undo()
-    assert db.sql("SELECT word, rank FROM search ORDER BY word") == [("a", 0), ("b", 5)]
+    assert db.sql("SELECT word, score FROM search ORDER BY word") == [("a", 0), ("b", 5)]
     await writer.round_trip("INSERT INTO item VALUES (3, 'c')")
 
     inserted = await writer.run("INSERT INTO item VALUES (4, 'd')")
-    db.sql("INSERT INTO search (word, rank) VALUES ('d', 1)")
+    db.sql("INSERT INTO search (word, score) VALUES ('d', 1)")
     assert (await writer.refused(inserted.undo())).code == "changed_since"
     assert (await writer.refused(writer.run("DELETE FROM item WHERE id = 2"))).code == "not_undoable"
 
 
+@on_all_databases
 async def test_a_deletion_by_a_nested_trigger_is_rolled_back_and_asked_again(db, tmp_path):
     db.sql(nested_deletion(db))
     close = arguments("UPDATE team SET state = 'closed' WHERE id = 1")
@@ -151,6 +157,7 @@ async def test_a_deferred_trigger_an_exception_block_and_a_truncation_are_seen(p
     assert (refusal.code, "all rows from cache" in refusal.message) == ("not_undoable", True)
 
 
+@on_all_databases
 async def test_an_undo_keeps_a_row_whose_added_column_was_filled(db):
     writer = Writer(db, SHOP)
     untouched, filled = [await writer.run(f"INSERT INTO account VALUES ({n}, 0)") for n in (3, 4)]
@@ -179,6 +186,7 @@ async def test_an_undo_keeps_a_correction_of_a_column_that_looks_like_a_timestam
         assert (await writer.refused(written.undo())).code == "changed_since"
 
 
+@on_all_databases
 async def test_a_timestamp_that_an_undone_command_has_moved_is_nobodys_edit(db):
     writer = Writer(
         db, f"CREATE TABLE item (id integer PRIMARY KEY, name text, last_update timestamp); {stamp(db, 'item')}"

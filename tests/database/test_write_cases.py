@@ -8,6 +8,7 @@ import pytest
 
 from tests.connectors import call, connected, connector_home, message
 from tests.database.beds import PASSWORD
+from tests.database.conftest import ALL_DATABASES, MYSQL_PRODUCTS, on_all_databases
 from tests.database.writing import SHOP, arguments, dump, hiding, numbers
 
 TOOL = "shop_sql"
@@ -28,6 +29,7 @@ async def shop(db, folder, more=""):
         yield agent
 
 
+@on_all_databases
 async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
     more = f"{numbers(597)} INSERT INTO customer (id, name) SELECT i + 2, 'Other' FROM n"
     async with shop(db, tmp_path, more) as agent:
@@ -46,7 +48,7 @@ async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
                 "UPDATE customer SET note = 'x' WHERE id = 1",
                 "UPDATE account SET balance = balance + 50 WHERE id = 1",
                 # The preview cannot test the CHECK constraint on a value that depends on the time.
-                "UPDATE account SET balance = -length(CAST(current_date AS text)) WHERE id = 2",
+                "UPDATE account SET balance = -length(CAST(current_date AS char(10))) WHERE id = 2",
             ),
         )
         assert (third["state"], third["error_code"]) == ("FAILED", "constraint_violated")
@@ -55,6 +57,7 @@ async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
     assert dump(db) == before
 
 
+@on_all_databases
 async def test_a_deletion_shows_its_cascade_and_is_undone(db, tmp_path):
     async with shop(db, tmp_path) as agent:
         delete = arguments("DELETE FROM ticket WHERE id = 7")
@@ -74,6 +77,7 @@ async def test_a_deletion_shows_its_cascade_and_is_undone(db, tmp_path):
     assert dump(db) == before
 
 
+@on_all_databases
 async def test_an_undo_leaves_a_row_that_has_gained_a_child(db, tmp_path):
     async with shop(db, tmp_path) as agent:
         done = await agent.run(TOOL, arguments("INSERT INTO ticket VALUES (8, 2, 'New')"))
@@ -85,6 +89,7 @@ async def test_an_undo_leaves_a_row_that_has_gained_a_child(db, tmp_path):
     assert dump(db) == before
 
 
+@on_all_databases
 async def test_a_plan_on_the_same_rows_runs_with_one_approval_and_is_undone(db, tmp_path):
     async with shop(db, tmp_path) as agent:
         before = dump(db)
@@ -108,20 +113,21 @@ async def test_a_plan_on_the_same_rows_runs_with_one_approval_and_is_undone(db, 
     assert dump(db) == before
 
 
-@pytest.mark.services
-async def test_left_out_values_are_restored_but_reach_no_page_status_or_file(pg, tmp_path):
-    async with shop(pg, tmp_path) as agent:
-        before = dump(pg)
+@pytest.mark.parametrize("db", [ALL_DATABASES[0], *MYSQL_PRODUCTS], indirect=True)
+async def test_left_out_values_are_restored_but_reach_no_page_status_or_file(db, tmp_path):
+    async with shop(db, tmp_path) as agent:
+        before = dump(db)
         waiting = await agent.propose(TOOL, arguments("DELETE FROM customer WHERE id = 2 RETURNING *"))
         seen = [await agent.page(waiting), done := await agent.approve(waiting), undo := await agent.propose_undo(done)]
         seen += [await agent.page(undo), await agent.approve(undo)]
-    assert dump(pg) == before
+    assert dump(db) == before
     assert "Bob" in str(seen)
     assert "HASH" not in str(seen)
     assert not [path for path in tmp_path.rglob("*") if path.is_file() and b"HASH-" in path.read_bytes()]
 
 
 @pytest.mark.slow
+@on_all_databases
 async def test_a_very_large_update_shows_a_count_and_a_sample_and_has_no_undo(db, tmp_path):
     rows = int(os.environ.get("DATABASE_ROWS", "20001"))
     async with shop(db, tmp_path, f"{numbers(rows - 2)} INSERT INTO account SELECT i + 2, 0 FROM n") as agent:

@@ -8,16 +8,20 @@ import socket
 import subprocess
 import sys
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 import pytest
 
 from execution.api.model import Unavailable
 from tests.connectors import ConnectorAgent, connected
-from tests.database.beds import PostgresqlBed
+from tests.database.beds import MysqlBed, PostgresqlBed
+from tests.database.conftest import MYSQL_PRODUCTS, on_all_databases
+from tests.database.killed_call import apply_and_die
 from tests.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
 from tests.database.test_write_cases import TOOL, home_for, shop
 from tests.database.writing import SHOP, Writer, arguments, dump
 from tests.repo.tree import ROOT
+from tests.testbeds.mysql_server import Server, private_server
 from tests.testbeds.postgres_cluster import private_postgres
 
 IS_THOROUGH = os.environ.get("DATABASE_FAULTS") == "all"
@@ -26,10 +30,13 @@ COUNT = "SELECT count(*) FROM account"
 
 
 def lose_connection(session):
-    if not session.settings.path:
+    kind = session.settings.kind
+    if kind == "postgresql":
         with socket.socket(fileno=os.dup(session.driver.fileno())) as connection:
             connection.shutdown(socket.SHUT_RDWR)
-    if session.settings.path or session.is_commit_sent:
+    if kind == "mysql":
+        Server("mysql", urlsplit(session.settings.url).port).sql(f"KILL {session.driver.thread_id()}")
+    if kind == "sqlite" or session.is_commit_sent:
         raise ConnectionError("lost")
 
 
@@ -84,6 +91,7 @@ async def write_and_undo_with(db, fault, **options):
     return dump(db) == before
 
 
+@on_all_databases
 async def test_a_connection_lost_at_any_point_leaves_one_effect_or_none(db):
     assert await write_and_undo_with(db, lose_connection, step=1 if IS_THOROUGH else 3)
 
@@ -98,6 +106,46 @@ async def test_a_server_killed_at_any_point_leaves_one_effect_or_none():
             await pg.aclose()
 
 
+@pytest.mark.parametrize("product", MYSQL_PRODUCTS)
+async def test_a_mysql_server_killed_at_any_point_leaves_one_effect_or_none(product):
+    with private_server(product) as server:
+
+        def kill(session):
+            server.restart()
+            if session.is_commit_sent:
+                raise ConnectionError("lost")
+
+        my = MysqlBed(server, is_portable=True)
+        try:
+            assert await write_and_undo_with(my, kill, step=1 if IS_THOROUGH else 1000)
+        finally:
+            await my.aclose()
+
+
+@pytest.mark.slow
+@on_all_databases
+async def test_a_process_killed_at_any_point_leaves_one_effect_or_none(db, tmp_path):
+    async def kill_everywhere(proposed):
+        start = dump(db)
+        for point in itertools.count(0, 1) if IS_THOROUGH else itertools.count(12, 1000):
+            is_reached = apply_and_die(proposed.approve(), point, tmp_path)
+            assert (await recovered(proposed), dump(db)) == (None, start)
+            if not is_reached:
+                break
+        assert point > 12
+        assert apply_and_die(proposed.approve(), AFTER_COMMIT, tmp_path)
+        assert await recovered(proposed) == (await proposed.apply()).result
+
+    writer = Writer(db, SHOP)
+    before = dump(db)
+    write = await writer.propose(INSERT, "DELETE FROM ticket")
+    await kill_everywhere(write)
+    assert db.sql(COUNT) == [(3,)]
+    await kill_everywhere(await write.propose_undo())
+    assert dump(db) == before
+
+
+@on_all_databases
 async def test_a_lost_response_needs_no_person(db, tmp_path):
     async with shop(db, tmp_path) as agent:
         for point in (BEFORE_COMMIT, AFTER_COMMIT):
@@ -111,6 +159,7 @@ async def test_a_lost_response_needs_no_person(db, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("points", [(AFTER_COMMIT, BEFORE_COMMIT), *[(BEFORE_COMMIT, AFTER_COMMIT)] * IS_THOROUGH])
+@on_all_databases
 async def test_a_killed_worker_leaves_one_row_and_the_undo_works(db, tmp_path, points):
     db.sql(SHOP)
     desk = await asyncio.to_thread(home_for, db, tmp_path)

@@ -7,24 +7,33 @@ triggers keep a log and a total and may delete tags. Every write is retried, and
 import asyncio
 import contextlib
 import os
+import re
 import sqlite3
 from collections import Counter
 from unittest.mock import patch
 
 import psycopg
+import pymysql
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
 from adapters._database import markers
 from adapters._database.write.tool import SQL_WRITE
 from execution.api.model import Rejected
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_statements import trigger
 from tests.database.writing import Writer
 
 TABLES = ("t0", "t1", "t2")
 COLUMNS = ("id", "parent", "n", "s")
 RULES = ("CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT")
-FAILURES = (psycopg.Error, sqlite3.Error)
+FAILURES = (psycopg.Error, sqlite3.Error, pymysql.Error)
+IN_MYSQL = {
+    "SET DEFAULT": "SET NULL",
+    "(n, s) = (id + 20, s || 'x')": "n = id + 20, s = CONCAT(s, n)",
+    "CONFLICT DO NOTHING": "DUPLICATE KEY UPDATE id = id",
+    "CONFLICT (id) DO UPDATE SET s = excluded.s": "DUPLICATE KEY UPDATE s = VALUES(s)",
+}
 SIDE_TABLES = """
     CREATE TABLE log (row_id integer); CREATE TABLE total (id integer PRIMARY KEY, n integer);
     CREATE TABLE tag (id integer PRIMARY KEY); INSERT INTO total VALUES (1, 0); INSERT INTO tag VALUES (2), (6)"""
@@ -74,9 +83,22 @@ def schemas(draw):
     return ";".join([*script, SIDE_TABLES])
 
 
+def in_dialect(db, sql):
+    if sql and db.is_mysql:
+        for standard, own in IN_MYSQL.items():
+            sql = sql.replace(standard, own)
+        # MySQL lets a subquery read the statement's own table only through a derived table.
+        sql = re.sub(r"(\(SELECT \S+ FROM) (t\d)", r"\1 (SELECT * FROM \2 LIMIT 1000) AS d", sql)
+    return sql
+
+
 def nested_triggers(db, events, deletes):
     """Each event logs its row. The log's own trigger counts it, and may delete a tag."""
-    script = "" if db.is_sqlite else "DROP FUNCTION IF EXISTS logged, on_insert, on_update, on_delete CASCADE;"
+    script = (
+        ""
+        if db.is_sqlite or db.is_mysql
+        else "DROP FUNCTION IF EXISTS logged, on_insert, on_update, on_delete CASCADE;"
+    )
     tidy = "; DELETE FROM tag WHERE id = NEW.row_id" if deletes else ""
     script += trigger(db, "logged", "AFTER INSERT", "log", f"UPDATE total SET n = n + 1{tidy}")
     for action, table in events.items():
@@ -233,10 +255,11 @@ async def play(db, writer, texts, before_write, before_undo, added_column, delet
     return "undo refused" if refusal else "undone"
 
 
+@on_all_databases
 async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_them_or_changes_nothing(db):
     loop = asyncio.get_running_loop()
     outcomes = Counter()
-    if not db.is_sqlite:
+    if not (db.is_sqlite or db.is_mysql):
         grants = db.settings()
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {grants.reader}")
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grants.writer}")
@@ -254,8 +277,12 @@ async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_the
         schemas(), events, st.booleans(), st.lists(statements, min_size=1, max_size=3), others, others, added_columns
     )
     def check(schema, logged, deletes, texts, before_write, before_undo, added_column):
+        given_sql = (schema, before_write, before_undo, *texts)
+        schema, before_write, before_undo, *texts = (in_dialect(db, sql) for sql in given_sql)
         db.sql(f"PRAGMA foreign_keys = OFF; {schema}" if db.is_sqlite else schema)
         db.sql(f"{nested_triggers(db, logged, deletes)} DELETE FROM {writer.client.settings.marker}")
+        if db.is_mysql:  # it has no default privileges
+            db.settings()
         playing = play(db, writer, texts, before_write, before_undo, added_column, bool(logged) and deletes)
         outcome = asyncio.run_coroutine_threadsafe(playing, loop).result()
         event(outcome)

@@ -1,9 +1,10 @@
-"""What is previewed, written and undone in the same way on both databases."""
+"""What is previewed, written and undone in the same way on several databases."""
 
 import json
 
 import pytest
 
+from tests.database.conftest import on_all_databases
 from tests.database.writing import SHOP, Writer, dump, hiding, numbers
 
 LATER = "<known only at the write: "
@@ -15,10 +16,16 @@ def shop(db):
 
 
 def serial(db):
+    if db.is_mysql:
+        return "integer AUTO_INCREMENT PRIMARY KEY"
     return "integer PRIMARY KEY" if db.is_sqlite else "integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY"
 
 
 def trigger(db, name, event, table, body):
+    if db.is_mysql:
+        event, _, column = event.partition(" OF ")
+        condition = f"NOT (NEW.{column} <=> OLD.{column})" if column else "TRUE"
+        return f"CREATE TRIGGER {name} {event} ON {table} FOR EACH ROW IF {condition} THEN {body}; END IF;"
     if db.is_sqlite:
         return f"CREATE TRIGGER {name} {event} ON {table} BEGIN {body}; END;"
     return f"""
@@ -27,6 +34,8 @@ def trigger(db, name, event, table, body):
 
 
 def stamp(db, table):
+    if db.is_mysql:
+        return trigger(db, "stamp", "BEFORE UPDATE", table, "SET NEW.last_update = NOW()")
     if db.is_sqlite:
         now = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
         return trigger(db, "stamp", "AFTER UPDATE", table, f"UPDATE {table} SET last_update = {now} WHERE id = NEW.id")
@@ -125,8 +134,9 @@ async def test_left_out_data_cannot_be_read_or_computed_in_any_clause(shop):
     assert "HASH" not in repr(await shop.round_trip("DELETE FROM customer WHERE id = 2"))
 
 
+@on_all_databases
 async def test_later_statements_see_the_earlier_ones(shop):
-    schema = "main" if shop.db.is_sqlite else "public"
+    schema = shop.db.schema
     twice = await shop.round_trip(
         "UPDATE account SET balance = balance - 30 WHERE id = 1",
         f"UPDATE {schema}.account SET balance = balance + "
@@ -228,6 +238,7 @@ async def test_cycles_deferred_keys_and_shifted_unique_values_are_restored(db):
     assert (await writer.refused(orphan.apply())).code == "constraint_violated"
 
 
+@on_all_databases
 async def test_rows_without_a_key_are_shown_but_cannot_be_undone(db):
     writer = Writer(db, "CREATE TABLE log (a integer, b text); INSERT INTO log VALUES (1, 'x'), (1, 'x'), (2, NULL)")
     updated = await writer.run(("UPDATE log SET b = 'y' WHERE a = 1", 2))
@@ -240,6 +251,7 @@ async def test_rows_without_a_key_are_shown_but_cannot_be_undone(db):
     assert db.sql("SELECT * FROM log") == [(3, "z")]
 
 
+@on_all_databases
 async def test_only_the_written_columns_bind_a_write_and_its_undo(shop):
     proposed = await shop.propose("UPDATE customer SET note = 'ours', name = name WHERE id = 1")
     shop.db.sql("UPDATE customer SET email = 'one' WHERE id = 1")
@@ -256,6 +268,7 @@ async def test_only_the_written_columns_bind_a_write_and_its_undo(shop):
     assert (await same.propose_undo()).changes == ()
 
 
+@on_all_databases
 async def test_an_undo_is_refused_if_its_rows_no_longer_fit(shop):
     inserted = await shop.run("INSERT INTO customer (id, name) VALUES (3, 'Cy')")
     undo = await inserted.propose_undo()
@@ -270,6 +283,7 @@ async def test_an_undo_is_refused_if_its_rows_no_longer_fit(shop):
     assert "does not exist in customer" in (await shop.refused(deleted.propose_undo())).message
 
 
+@on_all_databases
 async def test_triggers_are_named_and_redo_their_part_in_an_undo(db):
     total = "UPDATE invoice SET total = total {} WHERE id = {}.invoice_id"
     writer = Writer(
@@ -332,6 +346,7 @@ async def test_a_trigger_may_adjust_a_value_but_not_drop_the_change(db):
     assert (await writer.refused(skipped.apply())).code == "outcome_differs"
 
 
+@on_all_databases
 async def test_rows_that_triggers_add_or_delete_decide_whether_a_call_can_be_undone(db):
     writer = Writer(
         db,
@@ -378,6 +393,7 @@ async def test_a_deletion_in_a_function_that_a_trigger_calls_rules_out_the_undo(
     await writer.round_trip("DELETE FROM crew")
 
 
+@on_all_databases
 async def test_cascades_into_left_out_data_are_announced_or_restored(db):
     writer = Writer(
         db,
@@ -398,6 +414,7 @@ async def test_cascades_into_left_out_data_are_announced_or_restored(db):
     assert blind.irreversible
 
 
+@on_all_databases
 async def test_a_large_change_is_counted_sampled_and_bound_to_its_rows(db, monkeypatch):
     monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(
@@ -423,6 +440,7 @@ async def test_a_large_change_is_counted_sampled_and_bound_to_its_rows(db, monke
     await writer.run(("INSERT INTO part SELECT id, id FROM item", 299))
 
 
+@on_all_databases
 async def test_the_marker_answers_repeats_and_its_rows_need_the_key_and_expire(shop):
     marker = shop.client.settings.marker
     deleted = await shop.propose("DELETE FROM customer WHERE id = 2")

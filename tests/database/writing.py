@@ -78,11 +78,15 @@ class Proposed:
     def irreversible(self):
         return " ".join({each.irreversible for each in self.changes}).strip()
 
-    async def apply(self):
+    def approve(self):
+        """Return the call as the engine sends it after the approval."""
         saved = self.call.saved or (self.operation.save and self.operation.save(self.call))
         self.call = replace(self.call, approved=self.preview.state, saved=saved, planned={})
         self.call = replace(self.call, is_undoable=not self.irreversible)
-        self.result = await self.operation.apply(self.call)
+        return self.call
+
+    async def apply(self):
+        self.result = await self.operation.apply(self.approve())
         return self
 
     async def propose_undo(self, planned=None):

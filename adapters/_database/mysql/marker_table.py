@@ -11,20 +11,20 @@ from adapters._database.settings import Settings
 
 PIECE_BYTES: Final = 2**20
 """A statement must fit in `max_allowed_packet`, so a longer payload continues in the rows KEY#1, KEY#2 and so on."""
-_STORE: Final = f"""
-INSERT INTO MARKER (`key`, summary, payload, written_at, expires_at)
-VALUES ($1, $2, $3, UTC_TIMESTAMP(6), UTC_TIMESTAMP() + INTERVAL {KEPT_DAYS} DAY)
-ON DUPLICATE KEY UPDATE
-  summary = VALUES(summary), payload = VALUES(payload), written_at = VALUES(written_at), expires_at = VALUES(expires_at)
+_STORE: Final = """
+INSERT INTO MARKER (`key`, summary, payload, written_at, has_payload)
+VALUES ($1, $2, $3, UTC_TIMESTAMP(6), payload IS NOT NULL)
+ON DUPLICATE KEY UPDATE summary = VALUES(summary),
+  payload = VALUES(payload), written_at = VALUES(written_at), has_payload = VALUES(has_payload)
 """
 
 
 def create_statement(settings: Settings) -> str:
-    """Return the statement that creates the table. `expires_at` is cleared with the payload."""
+    """Return the statement that creates the table. `has_payload` takes the place of a partial index."""
     return (
         f"CREATE TABLE IF NOT EXISTS {settings.marker} (`key` varchar(255) PRIMARY KEY, "
-        "written_at datetime(6) NOT NULL, expires_at datetime, summary text NOT NULL, payload mediumblob, "
-        "INDEX (written_at), INDEX (expires_at)) ENGINE = InnoDB CHARACTER SET ascii COLLATE ascii_bin"
+        "written_at datetime(6) NOT NULL, has_payload boolean NOT NULL DEFAULT 0, summary text NOT NULL, "
+        "payload mediumblob, INDEX (has_payload, written_at)) ENGINE = InnoDB CHARACTER SET ascii COLLATE ascii_bin"
     )
 
 
@@ -51,9 +51,7 @@ class MysqlMarkerTable(MarkerTable):
             await self.run(_STORE, f"{key}#{number}", "{}", piece)
 
     async def payloads(self, condition: str, *parameters: object) -> list[bytes]:
-        rows = await self.run(
-            f"SELECT `key`, payload FROM MARKER WHERE payload IS NOT NULL AND {condition}", *parameters
-        )
+        rows = await self.run(f"SELECT `key`, payload FROM MARKER WHERE has_payload = 1 AND {condition}", *parameters)
         joined = [await self._joined(key, first) for key, first in rows]
         return [payload for payload in joined if payload is not None]
 
@@ -69,8 +67,9 @@ class MysqlMarkerTable(MarkerTable):
 
     async def clear_expired(self) -> None:
         oldest = await self.run(
-            "SELECT `key` FROM MARKER WHERE expires_at < UTC_TIMESTAMP() "
-            f"ORDER BY expires_at LIMIT {CLEARED_PER_WRITE} FOR UPDATE SKIP LOCKED"
+            "SELECT `key` FROM MARKER WHERE has_payload = 1 "
+            f"AND written_at < UTC_TIMESTAMP() - INTERVAL {KEPT_DAYS} DAY "
+            f"ORDER BY written_at LIMIT {CLEARED_PER_WRITE} FOR UPDATE SKIP LOCKED"
         )
         for (key,) in oldest:
-            await self.run("UPDATE MARKER SET payload = NULL, expires_at = NULL WHERE `key` = $1", key)
+            await self.run("UPDATE MARKER SET payload = NULL, has_payload = 0 WHERE `key` = $1", key)

@@ -22,13 +22,13 @@ from adapters._database.rows.source import RowSource
 from adapters._database.side_effects.counters import RowCounter
 from adapters._database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
 from adapters._database.side_effects.monitor import Counters, Monitor
+from adapters._database.side_effects.related_rows import referenced_rows
 from adapters._database.side_effects.savepoint import rolled_back
 from adapters._database.statement.clauses import Action
 from remit import Rejected
 
 SCANNED_BYTES_MAX: Final = 16 * 2**20
 """A larger table is searched only for the listed rows and the rows that they refer to."""
-_PARENT_LEVELS: Final = 2
 _COUNTERS: Final = """
 SELECT '"' || replace(nspname, '"', '""') || '"."' || replace(relname, '"', '""') || '"', sum(i), sum(u), sum(d)
 FROM (SELECT oid, pg_stat_get_xact_tuples_inserted(oid) AS i, pg_stat_get_xact_tuples_updated(oid) AS u,
@@ -134,32 +134,12 @@ class PostgresqlMonitor(Monitor):
 
     async def _changed_parents(self, table: Table, listed: Sequence[RowChange], limit: int) -> list[Row]:
         """Return the keys of changed rows that the listed rows refer to. Triggers usually keep totals in those."""
-        level = {
-            child: [row for each in changes for row in (each.before, each.after) if row]
-            for child, changes in by_table(listed).items()
-        }
-        found: list[Row] = []
-        for _ in range(_PARENT_LEVELS):
-            level = await self._parents(level)
-            found += [row for parent, rows in level.items() if parent.root == table.root for row in rows]
+        found = await referenced_rows(self.writer, table, listed)
         wanted = [values for row in found if (values := known(pick(row, table.key)))]
         if not wanted:
             return []
         keys = self.writer.dialect.values([table.columns[name] for name in table.key], wanted)
         return await _keys(self.writer, table, f"({column_list(table.key)}) IN ({keys}) AND {_IS_OWN_VERSION}", limit)
-
-    async def _parents(self, children: dict[Table, list[Row]]) -> dict[Table, list[Row]]:
-        parents: dict[Table, list[Row]] = {}
-        unlocked = replace(self.writer, locks=False)
-        for child, rows in children.items():
-            for key in child.references:
-                parent = await self.writer.table(key.parent)
-                if "select" not in parent.rights or not parent.visible:
-                    continue
-                searched = [values for row in rows if (values := known(map(row.get, key.columns)))]
-                matches = await unlocked.matching(parent, key.parent_columns, searched, limit=ROWS_MAX)
-                parents.setdefault(parent, []).extend(match.row for match in matches)
-        return parents
 
 
 async def _keys(source: RowSource, table: Table, condition: str, limit: int | None) -> list[Row]:

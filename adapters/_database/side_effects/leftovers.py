@@ -32,12 +32,14 @@ class Leftovers:
         causes: The side effects that changed those columns.
         growth: How many more rows each table has.
         uncompared: Tables in which triggers changed rows that Remit could not read.
+        uncounted: Tables of which Remit cannot tell whether triggers changed more rows.
     """
 
     rows: list[RowChange] = field(default_factory=list)
     causes: list[RowChange] = field(default_factory=list)
     growth: dict[str, int] = field(default_factory=dict)
     uncompared: list[str] = field(default_factory=list)
+    uncounted: list[str] = field(default_factory=list)
 
     @property
     def notice(self) -> str:
@@ -53,6 +55,8 @@ class Leftovers:
         sentences = [f"Compared with before the command, triggers have left {joined(parts)}."] if parts else []
         if self.uncompared:
             sentences.append(f"Triggers changed rows of {joined(self.uncompared)} that Remit could not compare.")
+        if self.uncounted:
+            sentences.append(f"Triggers may have left changes in {joined(self.uncounted)} that Remit could not count.")
         return " ".join(sentences)
 
     def wrong_fields(self, dialect: Dialect) -> list[str]:
@@ -121,6 +125,8 @@ async def compare(source: RowSource, of_write: Sequence[TableEffect], of_undo: S
             found.growth[table.label] = growth
         if any(each.counts["update"] > len(each.changes("update")) for each in (write, undo)):
             found.uncompared.append(table.label)
+        if write.may_have_more or undo.may_have_more:
+            found.uncounted.append(table.label)
         if "select" in table.rights:
             await _compare_rows(source, write, undo, found)
     return found

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from adapters._database.rows.catalog import Table
@@ -27,6 +27,7 @@ class TableEffect:
         rows: The known changes, from the start of the transaction to now. `written` has the columns that differ.
         is_complete: Whether `rows` has all of them.
         is_truncated: TRUNCATE has removed its rows, which the database does not count.
+        may_have_more: Triggers can write to the table, and may have made changes that `counts` lacks.
     """
 
     table: Table
@@ -34,6 +35,7 @@ class TableEffect:
     rows: Sequence[RowChange] = ()
     is_complete: bool = False
     is_truncated: bool = False
+    may_have_more: bool = False
 
     def changes(self, action: Action) -> list[RowChange]:
         """Return the known rows with this action."""
@@ -61,7 +63,8 @@ def content_columns(change: RowChange) -> list[str]:
 def _is_filled_in(table: Table, name: str) -> bool:
     """Whether a column gets a new value each time that a row is inserted, such as a serial number or a time."""
     column = table.columns[name]
-    return column.is_serial or column.is_generated or "(" in column.default or column.base.startswith("timestamp")
+    is_time = column.base.startswith("timestamp") or column.default.upper() == "CURRENT_TIMESTAMP"
+    return column.is_serial or column.is_generated or "(" in column.default or is_time
 
 
 def excess(table: Table, counts: Counter[Action], expected: Counts) -> Counter[Action]:
@@ -77,6 +80,7 @@ def encode(effects: Iterable[TableEffect]) -> list[Any]:
             "counts": each.counts,
             "rows": [[change.before, change.after, change.written] for change in each.rows],
             "is_complete": each.is_complete,
+            "may_have_more": each.may_have_more,
         }
         for each in effects
     ]
@@ -90,13 +94,14 @@ async def decode(source: RowSource, document: Iterable[Any]) -> list[TableEffect
             table = await source.table(tuple(each["table"]))
         except Rejected:
             continue
+        counted = TableEffect(table, Counter(each["counts"]), may_have_more=each.get("may_have_more", False))
         versions = [row for before, after, _ in each["rows"] for row in (before, after) if row]
         if not all(table.key and set(table.key) <= row.keys() <= table.columns.keys() for row in versions):
-            effects.append(TableEffect(table, Counter(each["counts"])))
+            effects.append(counted)
             continue
         rows = [
             RowChange(table, pick(before or after, table.key), before, after, tuple(written))
             for before, after, written in each["rows"]
         ]
-        effects.append(TableEffect(table, Counter(each["counts"]), rows, each["is_complete"]))
+        effects.append(replace(counted, rows=rows, is_complete=each["is_complete"]))
     return effects

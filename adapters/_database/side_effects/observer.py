@@ -42,7 +42,7 @@ class Observer:
         for root, changes in own.items():
             effects.setdefault(root, TableEffect(changes[0].table, Counter(), is_complete=True))
         found = [await self._without_listed(effects[root], own.get(root, ())) for root in sorted(effects)]
-        return [each for each in found if each.counts or each.is_truncated]
+        return [each for each in found if each.counts or each.is_truncated or each.may_have_more]
 
     async def _without_listed(self, effect: TableEffect, listed: Sequence[RowChange]) -> TableEffect:
         table = effect.table
@@ -65,6 +65,7 @@ def _compared_with_listed(
     expected: dict[RowId, Row] = {}
     last: dict[RowId, Row | None] = {}
     renumbered: set[RowId] = set()
+    stamps = {name: Unknown("the time") for name, column in table.columns.items() if column.on_update}
     for change in listed:
         keys: set[RowId] = {pick(row, table.key) for row in (change.before, change.after) if row}
         if len(keys) > 1 or not all(map(known, keys)):
@@ -75,7 +76,7 @@ def _compared_with_listed(
             expected[key] = change.row
         else:
             start = expected.get(key) or {**change.before, **first_versions.get(key, {})}
-            expected[key] = {**start, **{name: change.row[name] for name in change.written}}
+            expected[key] = {**start, **stamps, **{name: change.row[name] for name in change.written}}
         last[key] = stored.get(key) if change.after else change.before
     for key, row in expected.items():
         if key not in renumbered:

@@ -31,6 +31,8 @@ def summary(effects: Iterable[TableEffect]) -> str:
             parts.append(f"truncated {label}")
         for action, count in sorted(effect.counts.items()):
             parts.append(_PAST[action].format(counted(count), label) + columns_of(effect.changes(action)))
+        if effect.may_have_more:
+            parts.append(f"may have changed rows of {label} that Remit could not count")
     return joined(parts)
 
 
@@ -52,16 +54,20 @@ def first_rows(dialect: Dialect, changes: Sequence[RowChange]) -> list[dict[str,
 
 def output(dialect: Dialect, effects: Iterable[TableEffect]) -> list[dict[str, Any]]:
     """Return each table's counts and first rows, for the agent."""
-    return [
-        {
-            "table": effect.table.label,
-            "inserted": effect.counts["insert"],
-            "updated": effect.counts["update"],
-            "deleted": effect.counts["delete"],
-            "first_rows": first_rows(dialect, effect.rows),
-        }
-        for effect in effects
-    ]
+    return [_table_output(dialect, effect) for effect in effects]
+
+
+def _table_output(dialect: Dialect, effect: TableEffect) -> dict[str, Any]:
+    found = {
+        "table": effect.table.label,
+        "inserted": effect.counts["insert"],
+        "updated": effect.counts["update"],
+        "deleted": effect.counts["delete"],
+        "first_rows": first_rows(dialect, effect.rows),
+    }
+    if effect.may_have_more:
+        found["may_have_more"] = True
+    return found
 
 
 def undo_notes(dialect: Dialect, effects: Sequence[TableEffect]) -> list[str]:

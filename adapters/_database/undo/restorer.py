@@ -8,6 +8,7 @@ from abc import abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 
 from adapters._database.parts import Part
+from adapters._database.rows.cascades import Cascade
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, pick
 from adapters._database.rows.dialect import column_list
@@ -27,6 +28,9 @@ class Restorer(Part):
 
     def __init__(self, source: RowSource) -> None:
         self.source = source
+
+    async def require_safe(self, cascade: Cascade) -> None:
+        """Raise Rejected if the database could not check these changes afterwards, or not roll them back."""
 
     @abstractmethod
     async def begin(self) -> None:

@@ -12,6 +12,7 @@ from adapters._database.rows.changes import Row, RowChange, RowId, by_table, kno
 from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource
 from adapters._database.undo.restorer import Restorer
+from adapters._database.undo.saved_rows import automatic_stamps
 from remit import Rejected
 
 
@@ -99,6 +100,7 @@ async def _remaining(source: RowSource, table: Table, changes: Sequence[RowChang
     for change in wanted:
         row = current.get(pick(change.row, table.key)) or current.get(change.id)
         if row and (written := tuple(name for name in change.written if row[name] != change.row[name])):
+            written += tuple(name for name in automatic_stamps(change) if name in set(change.written) - set(written))
             remaining.append(replace(change, id=pick(row, table.key), before=row, written=written))
     return remaining
 

@@ -13,7 +13,8 @@ from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChang
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.side_effects.attribution import Attribution
-from adapters._database.undo.saved_rows import Saved, dependent_digest
+from adapters._database.undo.restorer import Restorer
+from adapters._database.undo.saved_rows import Saved, automatic_stamps, dependent_digest
 from remit import Rejected
 
 
@@ -110,11 +111,19 @@ async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowCha
             row_id = pick(change.after, table.key)
             if row_id not in current:
                 raise _changed(source, table, change.after, "was deleted")
-            after = None if change.before is None else {**current[row_id], **change.before}
-            changes.append(
-                RowChange(table, row_id, current[row_id], after, change.written if after else (), change.cause)
-            )
+            if change.before is None:
+                changes.append(RowChange(table, row_id, current[row_id], None, cause=change.cause))
+            else:
+                changes.append(_reversed_update(change, change.before, current[row_id]))
     return changes
+
+
+def _reversed_update(saved: RowChange, before: Row, current: Row) -> RowChange:
+    """An automatic stamp goes back too, unless someone's edit of another column has moved it since."""
+    stamps = [name for name in automatic_stamps(saved) if current[name] == saved.row[name]]
+    written = tuple(dict.fromkeys((*saved.written, *stamps)))
+    after = {**current, **{name: before[name] for name in (*saved.table.key, *written)}}
+    return RowChange(saved.table, pick(saved.row, saved.table.key), current, after, written, saved.cause)
 
 
 async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange]) -> Cascade:
@@ -124,6 +133,7 @@ async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange])
         cascade = await follow(replace(source, budget=Budget(rows=2 * Budget().rows)), changes, follows_hidden=True)
     except TooManyRows:
         raise Rejected(CHANGED_SINCE, "Many rows have come to refer to the rows of this command.") from None
+    await Restorer.of(source.session.settings.kind)(source).require_safe(cascade)
     for link, parent in cascade.blockers:
         if link.child.root not in saved.blocked_by and not (link.key.is_deferred and _is_own_table(saved, link.child)):
             raise _changed(source, parent.table, parent.before or {}, f"gained rows in {link.child.label}")

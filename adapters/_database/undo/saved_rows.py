@@ -20,7 +20,7 @@ class Saved:
     """A write's rows.
 
     Attributes:
-        steps: The changes of each statement. An update has only the key and the columns that changed.
+        steps: The changes of each statement. An update has only the key, the changed columns and automatic stamps.
         left: The values that an undo requires, as changes to them. A deletion stands for a key that must be free.
         dependents: Digests of the rows that triggers attached to the inserted rows.
         blocked_by: The tables in which such rows keep an inserted row from being deleted.
@@ -67,8 +67,13 @@ def _trimmed(change: RowChange) -> RowChange:
     if change.before is None:
         return replace(change, after=_part(change.after, key))
     written = tuple(name for name in change.written if change.alters([name]))
-    names = (*key, *written)
+    names = (*key, *written, *automatic_stamps(change))
     return replace(change, before=_part(change.before, names), after=_part(change.after, names), written=written)
+
+
+def automatic_stamps(change: RowChange) -> list[str]:
+    """Return the columns of a row that the database sets to the time when an update does not assign them."""
+    return [name for name in change.row if change.table.columns[name].on_update]
 
 
 def _part(row: Row, names: Iterable[str]) -> Row:

@@ -3,27 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker
+from adapters._database.parts import KINDS
 from adapters._database.preview.forecast import Forecast, Requested, forecast
 from adapters._database.preview.prediction import Mode, SetDigest
 from adapters._database.rows.changes import Overlay, Unknown, pick
-from adapters._database.statement.clauses import parse
+from adapters._database.rows.dialect import Dialect
 from remit import Call, Rejected
 
 
 def sets_constants(statements: Sequence[Requested]) -> bool:
     """Whether every statement is an UPDATE that assigns only constants. Any other call needs `repeat_of`."""
-    try:
-        parsed = [parse(each.sql, is_sqlite=False) for each in statements]
-    except Rejected:
+    return all(_sets_constants(each.sql) for each in statements)
+
+
+def _sets_constants(sql: str) -> bool:
+    """Admission does not know the database, so the first grammar that accepts the statement decides."""
+    if "update" not in sql.lower():
         return False
-    return all(
-        each.action == "update" and all(assignment.value.is_constant for assignment in each.assignments)
-        for each in parsed
-    )
+    for kind in KINDS:
+        with suppress(Rejected):
+            parsed = Dialect.of(kind)().parse(sql)
+            return parsed.action == "update" and all(each.value.is_constant for each in parsed.assignments)
+    return False
 
 
 def digest(found: Forecast) -> str:

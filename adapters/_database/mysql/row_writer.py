@@ -1,0 +1,141 @@
+"""Writes given values to given rows. Writes and undos on MySQL change rows only through this module."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange, Unknown, Value, pick
+from adapters._database.rows.dialect import column_list
+from adapters._database.rows.source import RowSource
+from adapters._database.settings import quoted
+from remit import Rejected
+
+_BATCH_ROWS_MAX: Final = 200
+_BATCH_CHARS_MAX: Final = 2**18
+_ALWAYS_ACCEPTED_BYTES: Final = 2**20
+
+
+def batches(changes: Iterable[RowChange]) -> Iterator[list[RowChange]]:
+    """Divide changes into runs that one statement can make, keeping their order."""
+    batch: list[RowChange] = []
+    chars = 0
+    for change in changes:
+        size = sum(len(value) for value in pick(change.row, change.written) if isinstance(value, str))
+        is_full = len(batch) == _BATCH_ROWS_MAX or chars + size > _BATCH_CHARS_MAX
+        if batch and (is_full or (change.action, change.written) != (batch[0].action, batch[0].written)):
+            yield batch
+            batch = []
+            chars = 0
+        batch.append(change)
+        chars += size
+    if batch:
+        yield batch
+
+
+@dataclass(frozen=True)
+class RowWriter:
+    """Writes one table's rows, a batch at a time. An unknown value stands for the column's default."""
+
+    source: RowSource
+    table: Table
+
+    async def insert(self, columns: Sequence[str], rows: Sequence[Row]) -> None:
+        """Insert rows in order."""
+        values = (", ".join(self._literal(name, row[name]) for name in columns) for row in rows)
+        await self._run(f"INSERT INTO {self.table.sql} ({column_list(columns)}) VALUES ({'), ('.join(values)})")
+
+    async def update(self, changes: Sequence[RowChange]) -> None:
+        """Assign the written columns."""
+        if len(changes) > 1 and self._needs_single_updates(changes):
+            for change in changes:
+                await self.update([change])
+            return
+        assignments = ", ".join(f"{quoted(name)} = {self._new_value(name, changes)}" for name in changes[0].written)
+        await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", [each.before or {} for each in changes])
+
+    async def delete(self, rows: Sequence[Row]) -> None:
+        """Delete rows. If they can refer to each other, they go in the given order."""
+        if self._key and not any(key.parent == key.child for key in self.table.references):
+            await self._run_on(f"DELETE FROM {self.table.sql}", rows)
+            return
+        for row in rows:
+            await self._run_on(f"DELETE FROM {self.table.sql}", [row])
+
+    def has_values(self, row: Row) -> str:
+        """Return the condition that a row has the same bytes as this one in each column whose value is known."""
+        read = self.source.dialect.read
+        indexed = {name for key in self.table.references for name in key.columns}
+        conditions = []
+        for name, value in row.items():
+            column = self.table.columns[name]
+            if value is None:
+                conditions.append(f"{quoted(name)} IS NULL")
+            elif isinstance(value, str):
+                conditions.append(f"HEX({read(quoted(name), column)}) = '{value.encode().hex().upper()}'")
+                if name in indexed or column.base.endswith(("int", "char")):  # lets the server use an index
+                    conditions.append(f"{quoted(name)} = {self._literal(name, value)}")
+        return " AND ".join(conditions) or "TRUE"
+
+    @property
+    def _key(self) -> tuple[str, ...]:
+        return self.source.key(self.table)
+
+    def _needs_single_updates(self, changes: Sequence[RowChange]) -> bool:
+        """The server checks unique and foreign keys after each row, so the order of the rows matters for those."""
+        written = changes[0].written
+        keys = (self._key, *self.table.uniques.values(), *(key.parent_columns for key in self.table.referenced_by))
+        if not self._key or self.table.expression_indexes or any(name in key for key in keys for name in written):
+            return True
+        return any(isinstance(value, Unknown) for change in changes for value in pick(change.row, written))
+
+    def _new_value(self, name: str, changes: Sequence[RowChange]) -> str:
+        rows: defaultdict[Value, list[Row]] = defaultdict(list)
+        for change in changes:
+            rows[change.row[name]].append(change.row)
+        if len(rows) == 1:
+            return self._literal(name, changes[0].row[name])
+        cases = (f"WHEN {self._has_keys(some)} THEN {self._literal(name, value)}" for value, some in rows.items())
+        return f"CASE {' '.join(cases)} END"
+
+    def _literal(self, name: str, value: Value) -> str:
+        column = self.table.columns[name]
+        if isinstance(value, Unknown):
+            return "NULL" if column.is_serial else "DEFAULT"  # the default of a serial column is the key 0
+        return self.source.dialect.literal(value, column)
+
+    def _has_keys(self, rows: Sequence[Row]) -> str:
+        """Return a condition for which both servers use the index. MariaDB scans the table for `(a, b) IN (...)`."""
+        key = self._key
+        if len(key) == 1:
+            return f"{quoted(key[0])} IN ({', '.join(self._literal(key[0], row[key[0]]) for row in rows)})"
+        each = (" AND ".join(f"{quoted(name)} = {self._literal(name, row[name])}" for name in key) for row in rows)
+        return f"({') OR ('.join(each)})"
+
+    async def _run_on(self, statement: str, rows: Sequence[Row]) -> None:
+        """Run an UPDATE or DELETE on these rows. A row without a key cannot be read back, so it is counted."""
+        if self._key:
+            count = await self._run(f"{statement} WHERE {self._has_keys(rows)}")
+            is_expected = count <= len(rows)
+        else:
+            (row,) = rows
+            is_expected = await self._run(f"{statement} WHERE {self.has_values(row)} LIMIT 1") == 1
+        if not is_expected:
+            message = f"The database matched other rows of {self.table.label}, so the transaction was rolled back."
+            raise Rejected("outcome_differs", message)
+
+    async def _run(self, sql: str) -> int:
+        """Return how many rows a statement matched. One that is too long would look like a lost connection."""
+        session = self.source.session
+        size = len(sql.encode())
+        if size > _ALWAYS_ACCEPTED_BYTES:
+            limit = int((await session.run("SELECT @@max_allowed_packet")).rows[0][0])
+            if size + 1 >= limit:
+                problem = f"Writing a row of {self.table.label} takes {size:,} bytes"
+                raise Rejected("invalid_value", f"{problem}, but the server's max_allowed_packet is {limit:,}.")
+        return (await session.run(sql)).count

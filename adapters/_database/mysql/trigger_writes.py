@@ -1,0 +1,85 @@
+"""Tells which actions triggers can take on each table, through further triggers and cascades."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from typing import Final, cast
+
+from adapters._database.mysql.catalog import MysqlCatalog
+from adapters._database.mysql.stored_code import written_tables
+from adapters._database.rows.cascades import paths
+from adapters._database.rows.catalog import Name, Table
+from adapters._database.rows.source import RowSource
+from adapters._database.statement.clauses import ACTIONS, Action
+
+_VERBS: Final[dict[Action, re.Pattern[str]]] = {
+    "insert": re.compile(r"\b(insert|replace)\b(?!\s*[('])", re.I),
+    "update": re.compile(r"\b(update\b(?!')|replace\b(?!\s*[(']))", re.I),
+    "delete": re.compile(r"\b(delete|replace)\b(?!\s*[('])", re.I),
+}
+
+
+@dataclass
+class TriggerWrites:
+    """What triggers can do to each table. `cascaded` has the tables that they reach through a foreign key."""
+
+    tables: dict[Table, set[Action]] = field(default_factory=dict)
+    cascaded: set[Table] = field(default_factory=set)
+
+
+async def trigger_writes(source: RowSource, events: Iterable[tuple[Table, Action]]) -> TriggerWrites:
+    """Return the reach of the triggers that these actions fire."""
+    reach = TriggerWrites()
+    pending = sorted(events, key=lambda event: (event[0].root, event[1]))
+    seen = set(pending)
+    by_root: dict[str, Table] = {}
+    while pending:
+        for written, action in await _written(source, *pending.pop()):
+            table = by_root.setdefault(written.root, written)
+            reach.tables.setdefault(table, set()).add(action)
+            if (table, action) not in seen:
+                seen.add((table, action))
+                pending.append((table, action))
+            chains, _ = await paths(source, table, action, ())
+            for *_, link in chains:  # cascades fire no triggers
+                reach.tables.setdefault(link.child, set()).add(link.action)
+                reach.cascaded.add(link.child)
+    return reach
+
+
+async def _written(source: RowSource, table: Table, action: Action) -> list[tuple[Table, Action]]:
+    """Return what the triggers of one action can do themselves, or through the routines that they call."""
+    catalog = cast("MysqlCatalog", source.catalog)
+    found: list[tuple[Table, Action]] = []
+    for trigger in table.fired_by(action):
+        reach = catalog.reach[table.schema, trigger.name]
+        reached = [await source.table(name) for name in sorted(reach.tables)]
+        is_indirect = any(each.kind != "table" or each.schema != table.schema for each in reached)
+        for target in (each for each in reached if each.kind != "view"):
+            actions = ACTIONS if is_indirect else _actions(f"{trigger.code};{trigger.called_code}", target)
+            found += [(target, each) for each in actions]
+        if reach.unseen:
+            unseen = _unseen_tables(table, min(reach.unseen))
+            found += [(unseen, each) for each in ACTIONS]
+    return found
+
+
+def _actions(code: str, table: Table) -> list[Action]:
+    """Return the verbs of the statements that write a table, or all of the code's if a string hides their end."""
+
+    def writes(text: str) -> bool:
+        return any(name.lower() == table.name.lower() for _, name in written_tables(text, table.schema))
+
+    if not writes(code):
+        return []
+    statements = ";".join(filter(writes, code.split(";"))) or code
+    return [action for action, verb in _VERBS.items() if verb.search(statements)]
+
+
+def _unseen_tables(like: Table, name: Name) -> Table:
+    """Return an unreadable table that stands for whatever an object without a visible definition writes."""
+    label = f"tables behind {'.'.join(name)}"
+    unrelated = replace(like, key=(), references=(), referenced_by=(), triggers=(), rights=frozenset())
+    return replace(unrelated, schema=name[0], name=name[1], label=label, root=label)

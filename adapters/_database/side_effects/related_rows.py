@@ -1,0 +1,40 @@
+"""Finds the rows that changed rows refer to. Triggers usually keep totals in those."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.changes import Row, RowChange, by_table, known
+from adapters._database.rows.source import RowSource
+from adapters._database.side_effects.model import ROWS_MAX
+
+_PARENT_LEVELS: Final = 2
+
+
+async def referenced_rows(source: RowSource, table: Table, listed: Sequence[RowChange]) -> list[Row]:
+    """Return the rows of a table that are parents or grandparents of the listed rows."""
+    level = {
+        child: [row for each in changes for row in (each.before, each.after) if row]
+        for child, changes in by_table(listed).items()
+    }
+    found: list[Row] = []
+    for _ in range(_PARENT_LEVELS):
+        level = await _parents(replace(source, locks=False), level)
+        found += [row for parent, rows in level.items() if parent.root == table.root for row in rows]
+    return found
+
+
+async def _parents(source: RowSource, children: dict[Table, list[Row]]) -> dict[Table, list[Row]]:
+    parents: dict[Table, list[Row]] = {}
+    for child, rows in children.items():
+        for key in child.references:
+            parent = await source.table(key.parent)
+            if "select" not in parent.rights or not parent.visible:
+                continue
+            searched = [values for row in rows if (values := known(map(row.get, key.columns)))]
+            matches = await source.matching(parent, key.parent_columns, searched, limit=ROWS_MAX)
+            parents.setdefault(parent, []).extend(match.row for match in matches)
+    return parents
