@@ -12,7 +12,7 @@ import typer
 from rich.console import RenderableType
 
 from execution.core._tools import wrapped_tool_name
-from execution.views._step_labels import step_label
+from execution.core.states import CommandKind
 from server.admin._read_log import find_read
 from server.admin.lookup import find_status, saga_of
 from server.cli.freeze import format_restrictions
@@ -269,7 +269,7 @@ def render_steps(view: CommandView) -> RenderableType:
     rows = [
         (
             " / ".join(
-                (*(child.name for child in view.nested_sagas if step.name in child.steps), step_label(view, step.name))
+                (*(child.name for child in view.nested_sagas if step.name in child.steps), _step_label(view, step.name))
             ),
             "not started" if step.state == "AUTHORIZED" else step.state,
             step.attempts,
@@ -281,6 +281,18 @@ def render_steps(view: CommandView) -> RenderableType:
     return render_table(["step", "state", "attempts", "reference", "error"], rows)
 
 
+def _step_label(view: CommandView, name: str) -> str:
+    """Return what a person calls this step. Steps that an intent's author has named keep their names."""
+    step = next((each for each in view.steps if each.name == name), None)
+    if step is None or not wrapped_tool_name(view.intent):
+        return name
+    if step.kind != CommandKind.GATE:
+        return name.lower().replace("_", " ")
+    if name.endswith("_APPROVAL"):
+        return "approval"
+    return "check before the call"
+
+
 def _step_reference(view: CommandView, step: StepView) -> str | None:
     """Return the step's link or object. For a tool's call, leave out the IDs that Remit made up."""
     if wrapped_tool_name(view.intent):
@@ -290,7 +302,7 @@ def _step_reference(view: CommandView, step: StepView) -> str | None:
 
 
 def _step_list(view: CommandView, names: Sequence[str]) -> str:
-    return ", ".join(step_label(view, name) for name in names)
+    return ", ".join(_step_label(view, name) for name in names)
 
 
 def exit_code(view: CommandView) -> ExitCode:
