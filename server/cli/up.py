@@ -44,6 +44,7 @@ from server.cli.token import (
     parse_lifetime_s,
     warn_about_operators,
 )
+from server.configuration._isolation import isolated_home
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
@@ -326,7 +327,9 @@ class UpSession:
     @property
     def _has_own_agent(self) -> bool:
         """Whether there is a token to renew. A shared server has an agent of its own only if someone asked for one."""
-        return self.renewal.has_decision or not self.at.config.settings.team.is_shared
+        if self.renewal.has_decision or not self.at.config.settings.team.is_shared:
+            return True
+        return isolated_home(self.at.config.home) is not None  # its installation waits for the first token
 
     async def _apply_saved_settings(self) -> None:
         """Let the `remit up` that is already running load what --url, --listen or --slack has saved."""
@@ -349,9 +352,11 @@ class UpSession:
 
     async def join(self, running: str, decision: str | None, *, new: bool, days: float) -> None:
         """Apply this command's options to the `remit up` that already serves the agent `running`."""
+        is_shared = self.at.config.settings.team.is_shared
         restarts = self.restarts if self.restarts and self.restarts.is_needed else None
         if running != self.renewal.agent or not (self.host or decision or new or restarts):
-            message = f"`remit up` is already running for agent {running}, at {self.url}."
+            served = "a team" if is_shared and running == self.renewal.agent else f"agent {running}"
+            message = f"`remit up` is already running for {served}, at {self.url}."
             fix = (
                 "New options, such as --allow-rules, need a restart: stop it with Ctrl-C in its terminal, then start "
                 "it with them. To open its console, run `remit login`."
@@ -363,6 +368,9 @@ class UpSession:
         if restarts:
             await restarts.request()
             changed.append("The running `remit up` has loaded the changed tools. Restart your MCP client to see them.")
+            if is_shared:
+                advice = "To give someone a new system, use `remit people set`. They then sign in again."
+                changed.append(self._add_home_option_to_advice(advice))
         data, lines = self.client() if self.host else ({}, [])
         lines += [self._protection_line()] if self.target else []
         self.show({"already_running": True, **data}, [*changed, *lines])

@@ -43,7 +43,7 @@ def test_a_running_home_is_shared_and_its_waiting_command_finishes(home, tmp_pat
         shared = home.remit("up", *server.sharing_options)
 
         assert shared.document["already_running"]
-        assert "Tokens" in shared.stderr
+        assert "tokens" in shared.stderr
         token = home.token.read_text()
         assert call(local, token, "query_command_status").status_code == 200
         with server.proxying(shared.document["proxy"]["nginx"]), server.http() as http:

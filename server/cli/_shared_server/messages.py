@@ -39,8 +39,8 @@ def consequences(before: Config, after: Settings) -> Iterator[str]:
         yield "People can no longer approve their own agents' changes. To allow it, see `remit people self-approval`."
     if old.gateway != after.gateway:
         yield (
-            "Tokens that were issued before now stop working. `remit up` replaces the one that it renews; "
-            "issue any others again. Accepted commands continue."
+            "Any earlier tokens stop working. `remit up` replaces the one that it renews; "
+            "issue others again. Accepted commands continue."
         )
         if old.token_endpoint.enabled:
             yield f"Clients that signed in at {old.token_endpoint.url()} must sign in again at the new URL."
