@@ -1,12 +1,16 @@
 # One image for every role. Build it from the repository root: docker build -f deploy/Dockerfile -t remit .
-FROM python:3.11-slim-bookworm AS build
+# Another base needs glibc, useradd, and python3 (3.11 or newer) with its venv module.
+ARG BASE_IMAGE=docker.io/library/python:3.11-slim-bookworm
+
+FROM ${BASE_IMAGE} AS build
 COPY . /src
 RUN /src/deploy/install.sh /opt/remit
 
-FROM python:3.11-slim-bookworm
+FROM ${BASE_IMAGE}
 COPY --from=build /opt/remit /opt/remit
-RUN useradd --uid 10001 --no-create-home remit && install -d -o remit -m 700 /var/lib/remit
+RUN useradd --uid 10001 --user-group --no-create-home remit && install -d -o remit -g remit -m 700 /var/lib/remit
 ENV PATH=/opt/remit/bin:$PATH REMIT_HOME=/var/lib/remit
 USER 10001
+EXPOSE 8780
 ENTRYPOINT ["remit"]
 CMD ["--help"]

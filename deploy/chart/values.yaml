@@ -1,0 +1,39 @@
+# Required: the image that you built from deploy/Dockerfile and pushed.
+image: ""
+imagePullSecrets: []
+# Required: the URL at which people and agents reach Remit, such as https://remit.example.org.
+url: ""
+# Required: the name of the first administrator.
+operator: ""
+
+cluster:
+  # Required: the namespaces that agents may use. They must exist, and must not include Remit's own.
+  namespaces: []
+  # The name of the system. Agents get query_NAME_get, propose_NAME_apply and so on.
+  name: cluster
+  # The ClusterRole that the pod's service account gets in each of those namespaces.
+  role: edit
+  server: https://kubernetes.default.svc
+
+# A Secret whose key `url` is a Slack webhook for alerts.
+slackSecret: ""
+
+listen:
+  # Use "[::]" in an IPv6 cluster.
+  host: 0.0.0.0
+  port: 8780
+
+ingress:
+  enabled: true
+  className: ""
+  # The Secret with the certificate. Without it, the controller uses its default one.
+  tlsSecret: ""
+  annotations: {}
+
+# The volume holds the keys and the journal, a SQLite file. It must be block storage, not NFS.
+storage:
+  size: 10Gi
+  className: ""
+
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
