@@ -56,7 +56,7 @@ def deployed(home, tmp_path):
     if nginx is None or missing_browser():
         unavailable("nginx or Chromium is not installed; run `make services` once (root)")
     _, certificate = self_signed(tmp_path)
-    blocks = dict(re.findall(r"^```(\w+)\n(.*?)^```", text("docs/guides/hosted-chat.md"), re.M | re.S))
+    blocks = dict(re.findall(r"^```(\w+)\n(.*?)^```", text("docs/reference/shared-server.md"), re.M | re.S))
     port, file = free_port(), home.path / "remit.toml"
     origin = f"https://localhost:{port}"
     settings = tomllib.loads(file.read_text()) | {"console": {"port": 0}, "token_endpoint": {"port": 0}}
