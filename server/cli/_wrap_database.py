@@ -6,6 +6,7 @@ import getpass
 import re
 import shlex
 import sys
+import textwrap
 from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
 from dataclasses import dataclass, field, replace
@@ -138,7 +139,7 @@ def _confirmed(plan: Plan, request: Request, *, yes: bool) -> Plan:
     """Show the plan, ask the one question, and return the plan that the operator chose."""
     shown = _without_passwords(plan.statements)
     heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
-    lines = [heading, *(f"  {statement};" for statement in shown), "", *plan.notes]
+    lines = [heading, *(textwrap.indent(f"{statement};", "  ") for statement in shown), "", *plan.notes]
     if yes or not plan.offers_row_choice or request.all_rows is not None:
         confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
         return plan

@@ -1,12 +1,13 @@
 """A user's database for one test, with an owner who can change it behind Remit's back."""
 
+import asyncio
 import base64
 import hashlib
 import hmac
 import sqlite3
 import subprocess
 import uuid
-from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import quote
@@ -16,11 +17,16 @@ import pymysql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from adapters._database.connection.client import Database
+from adapters._database.mysql.address import parse_address
+from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
+from adapters._database.mysql.setup.logins import Login, table_grants
+from adapters._database.mysql.setup.scripts import object_statements
+from adapters._database.mysql.setup.survey import survey
 from adapters._database.postgresql.setup import scripts
 from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters._database.postgresql.setup.needs import Needs
 from adapters._database.postgresql.setup.survey import postgresql_relations
-from adapters._database.settings import Settings, quoted
+from adapters._database.settings import Settings
 from adapters._database.setup.logins import own_logins
 from adapters._database.sqlite.setup.preparation import MARKER_STATEMENTS
 from execution.api.model import Secret
@@ -49,6 +55,7 @@ class Bed:
 
     is_sqlite = False
     is_mysql = False
+    is_postgresql = False
     schema = "public"
 
     def __init__(self):
@@ -69,6 +76,8 @@ class Bed:
 
 class PostgresqlBed(Bed):
     """A new database whose owner has CREATEROLE but is no superuser, as on a managed service."""
+
+    is_postgresql = True
 
     def __init__(self, server_url):
         super().__init__()
@@ -208,6 +217,7 @@ class MysqlBed(Bed):
         self.owner_url = self.url.replace("://", f"://{self.owner}:{quote(OWNER_PASSWORD, safe='')}@")
         self._logins = (f"remit_{self.name}_reader", f"remit_{self.name}_writer")
         self._kept = None
+        self.earlier_logins = self.wrapped_logins()
         server.sql(
             f"""CREATE DATABASE {self.name} CHARACTER SET utf8mb4;
             CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT CREATE USER ON *.* TO {self.owner};
@@ -240,38 +250,29 @@ class MysqlBed(Bed):
         return run_script(self._kept, query)
 
     def settings(self, **options):
-        from adapters._database.mysql import catalog_procedure, marker_table
-
         reader, writer = self._logins
         defaults = {"url": self.url, "marker_schema": f"remit_{self.name}", "reader": reader, "writer": writer}
         defaults |= {"reader_password": Secret(PASSWORD), "writer_password": Secret(PASSWORD)}
         settings = Settings(**defaults | options)
-        procedure = catalog_procedure.procedure_name(settings)
+        with ThreadPoolExecutor(1) as thread:  # the test's own event loop is running
+            found = thread.submit(asyncio.run, self._survey(settings)).result()
         statements = [
-            "SET sql_mode = 'ANSI_QUOTES,STRICT_ALL_TABLES'",
+            *SESSION_STATEMENTS,
             *(f"CREATE USER IF NOT EXISTS {login} IDENTIFIED BY '{PASSWORD}'" for login in self._logins),
             f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {reader}, {writer}",
-            marker_table.create_statement(settings),
-            f"GRANT SELECT, INSERT, UPDATE ON {settings.marker} TO {writer}",
-            f"DROP PROCEDURE IF EXISTS {procedure}",
-            catalog_procedure.create_statement(settings),
-            f"GRANT EXECUTE ON PROCEDURE {procedure} TO {reader}, {writer}",
-            *self._grants(settings),
+            *object_statements(settings, found, reader, writer),
+            *table_grants(settings, found, Login(reader), Login(writer)),
         ]
         self.server.sql(";\n".join(statements), self.name)
         return settings
 
-    def _grants(self, settings):
-        tables = defaultdict(list)
-        listed = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = DATABASE()"
-        for table, column in self.read(listed):
-            tables[table].append(column)
-        for table, columns in tables.items():
-            visible = [column for column in columns if not settings.hides(self.name, table, column)]
-            if visible and not table.startswith(settings.marker_schema):
-                only = "" if visible == columns else f"({', '.join(map(quoted, visible))})"
-                yield f"GRANT SELECT {only} ON {quoted(table)} TO {settings.reader}"
-                yield f"GRANT SELECT, INSERT, UPDATE, DELETE ON {quoted(table)} TO {settings.writer}"
+    async def _survey(self, settings):
+        async with connected(parse_address(f"{self.url}?ssl-mode=DISABLED"), "root", "") as query:
+            return await survey(query, settings.marker_schema)
+
+    def wrapped_logins(self):
+        """Return the logins that `remit wrap shop` has created on the whole server."""
+        return set(self.server.sql("SELECT user FROM mysql.user WHERE user LIKE 'remit_shop%'"))
 
     async def aclose(self):
         await super().aclose()

@@ -16,6 +16,7 @@ from tests.testbeds import mysql_server
 MYSQL_PRODUCTS = [pytest.param(name, marks=pytest.mark.services) for name in ("mysql", "mariadb")]
 ALL_DATABASES = [pytest.param("pg", marks=pytest.mark.services), "lite", *MYSQL_PRODUCTS]
 on_all_databases = pytest.mark.parametrize("db", ALL_DATABASES, indirect=True)
+on_servers = pytest.mark.parametrize("db", [each for each in ALL_DATABASES if each != "lite"], indirect=True)
 
 
 @pytest.fixture

@@ -4,15 +4,45 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
 
-_NAME: Final = r"""(?:`(?:[^`]|``)*+`|"(?:[^"]|"")*+"|[\w$*]++)"""
-_LIST: Final = rf"\((?:{_NAME}|[, ])*+\)"
-_LINE: Final = re.compile(rf"(GRANT|REVOKE) ((?:[A-Z_, ]|{_LIST})+?) ON ({_NAME})\.({_NAME}) (?:TO|FROM) ")
-_PRIVILEGE: Final = re.compile(rf"([A-Z][A-Z_ ]*)({_LIST})?")
+_NAME: Final = r"""(?:`(?>[^`]|``)*+`|"(?>[^"]|"")*+"|[\w$*]++)"""
+_LIST: Final = rf"\((?>{_NAME}|[, ])*+\)"
+_LINE: Final = re.compile(rf"(GRANT|REVOKE) ((?:[A-Z0-9_, ]|{_LIST})+?) ON ({_NAME})\.({_NAME}) (?:TO|FROM) ")
+_PRIVILEGE: Final = re.compile(rf"([A-Z][A-Z0-9_ ]*)({_LIST})?")
 _WILDCARDS: Final = {"%": ".*", "_": "."}
 _ALL: Final = "all privileges"
+
+
+class Grant(NamedTuple):
+    """One privilege. An empty `schema`, `table` or `columns` stands for all of them.
+
+    Attributes:
+        is_revoked: It is an exception to a privilege on the whole server.
+    """
+
+    privilege: str
+    schema: str
+    table: str
+    columns: frozenset[str] = frozenset()
+    is_grantable: bool = False
+    is_revoked: bool = False
+
+    def covers(self, database: str) -> bool:
+        """Return whether it is for the whole database. Such a grant's name can have the wildcards of LIKE."""
+        return not self.table and _matches(self.schema or "%", database)
+
+
+def parsed_grants(lines: Iterable[str]) -> Iterator[Grant]:
+    """Yield the privileges on the server, on databases and on tables."""
+    for line in filter(None, map(_LINE.match, lines)):
+        verb, privileges, *place = line.groups()
+        schema, table = ("" if name == "*" else _unquoted(name) for name in place)
+        is_grantable = " WITH GRANT OPTION" in line.string[line.end() :]
+        for privilege, listed in _PRIVILEGE.findall(privileges):
+            columns = frozenset(map(_unquoted, re.findall(_NAME, listed)))
+            yield Grant(privilege.strip(), schema, table, columns, is_grantable, is_revoked=verb == "REVOKE")
 
 
 class Privileges:
@@ -23,22 +53,20 @@ class Privileges:
         self._by_pattern: defaultdict[str, set[str]] = defaultdict(set)
         self._revoked: defaultdict[str, set[str]] = defaultdict(set)
         self._by_place: defaultdict[tuple[str, ...], set[str]] = defaultdict(set)
-        for line in filter(None, map(_LINE.match, lines)):
-            verb, privileges, schema, table = line.groups()
-            for privilege, columns in _PRIVILEGE.findall(privileges):
-                for scope in self._scopes(verb, schema, table, columns):
-                    scope.add(privilege.strip().lower())
+        for grant in parsed_grants(lines):
+            for scope in self._scopes(grant):
+                scope.add(grant.privilege.lower())
 
-    def _scopes(self, verb: str, schema: str, table: str, columns: str) -> list[set[str]]:
-        place = (_unquoted(schema), _unquoted(table))
-        if verb == "REVOKE":
-            return [self._revoked[place[0]]]
-        if schema == "*":
+    def _scopes(self, grant: Grant) -> list[set[str]]:
+        place = (grant.schema, grant.table)
+        if grant.is_revoked:
+            return [self._revoked[grant.schema]]
+        if not grant.schema:
             return [self._global]
-        if table == "*":
-            return [self._by_pattern[place[0]]]
-        if columns:
-            return [self._by_place[*place, _unquoted(name).lower()] for name in re.findall(_NAME, columns)]
+        if not grant.table:
+            return [self._by_pattern[grant.schema]]
+        if grant.columns:
+            return [self._by_place[*place, name.lower()] for name in grant.columns]
         return [self._by_place[place]]
 
     def allows_everywhere(self, privilege: str) -> bool:

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from adapters._database.mysql.names import database_name, is_masking_view, literal
+from adapters._database.mysql.privileges import Grant, parsed_grants
 from adapters._database.mysql.setup.connection import Query
 from adapters._database.settings import Settings
 
-_NAME: Final = r'"(?:[^"]|"")*"|`(?:[^`]|``)*`'
-_PRIVILEGE: Final = rf"([A-Z][A-Z0-9_ ]*?)(?: \(((?:{_NAME}|[^)\"`])*)\))?"
-_GRANT: Final = re.compile(
-    rf"GRANT (?P<privileges>(?:{_NAME}|[^\"`])+?) ON (?P<schema>\*|{_NAME}|\w+)\.(?P<table>\*|{_NAME}|\w+) TO "
-)
 _HARMLESS: Final = frozenset(
     {"USAGE", "SELECT", "EXECUTE", "REFERENCES", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
     | {"SHOW VIEW", "SHOW DATABASES", "SHOW_ROUTINE", "SHOW CREATE ROUTINE", "REPLICATION CLIENT", "BINLOG MONITOR"}
@@ -26,33 +21,10 @@ WHERE table_schema = {} ORDER BY table_name, ordinal_position
 """
 
 
-class Grant(NamedTuple):
-    """One privilege. An empty `schema`, `table` or `columns` stands for all of them."""
-
-    privilege: str
-    schema: str
-    table: str
-    columns: frozenset[str] = frozenset()
-    is_grantable: bool = False
-
-    def covers(self, database: str) -> bool:
-        """Return whether it is for the whole database. Such a grant's name can have the wildcards of LIKE."""
-        wildcards = {"%": ".*", "_": "."}
-        pattern = "".join(wildcards.get(each) or re.escape(each[-1]) for each in re.findall(r"\\?.", self.schema))
-        return not self.table and re.fullmatch(pattern or ".*", database) is not None
-
-
 async def own_grants(query: Query) -> list[Grant]:
     """Return the login's privileges on the server, on databases and on tables."""
-    grants = []
-    for (line,) in await query("SHOW GRANTS"):
-        if match := _GRANT.match(line):
-            place = (_unquoted(match["schema"]), _unquoted(match["table"]))
-            is_grantable = " WITH GRANT OPTION" in line[match.end() :]
-            for privilege, listed in re.findall(rf"{_PRIVILEGE}(?:, ?|$)", match["privileges"]):
-                columns = frozenset(map(_unquoted, re.findall(rf"{_NAME}|[^, ]+", listed)))
-                grants.append(Grant(privilege, *place, columns, is_grantable))
-    return grants
+    grants = parsed_grants(line for (line,) in await query("SHOW GRANTS"))
+    return [grant for grant in grants if not grant.is_revoked]
 
 
 def missing_privileges(grants: Sequence[Grant], needed: Sequence[str], database: str) -> list[str]:
@@ -84,9 +56,3 @@ async def reader_rights(query: Query, settings: Settings) -> list[tuple[str, str
         if "select" in privileges and not is_masking_view(settings, table):
             rights.append(("read", schema, table, column))
     return list(dict.fromkeys(rights))
-
-
-def _unquoted(name: str) -> str:
-    if name.startswith(('"', "`")):
-        return name[1:-1].replace(name[0] * 2, name[0])
-    return "" if name == "*" else name

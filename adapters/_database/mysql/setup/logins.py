@@ -11,9 +11,10 @@ from asyncmy.errors import MySQLError
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.connecting import login_of
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
+from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup import scripts
 from adapters._database.mysql.setup.connection import connected
-from adapters._database.mysql.setup.grants import Grant, own_grants, reader_rights
+from adapters._database.mysql.setup.grants import own_grants, reader_rights
 from adapters._database.mysql.setup.scripts import account, own_account
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings

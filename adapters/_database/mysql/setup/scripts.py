@@ -18,7 +18,7 @@ from adapters._database.mysql.names import (
     own_object,
     quoted,
 )
-from adapters._database.mysql.setup.grants import Grant
+from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings
 from adapters._database.setup.leave_out import shown_tables

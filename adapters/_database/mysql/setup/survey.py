@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from adapters._database.mysql.names import database_name, is_own_name
+from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup.connection import Query
-from adapters._database.mysql.setup.grants import Grant, own_grants
+from adapters._database.mysql.setup.grants import own_grants
 from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.settings import Settings
 from adapters._database.setup.copies import ColumnName, DataFlow, copying_trigger, tables_by_name
