@@ -59,6 +59,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.review_case": ("execution.core._readings:STATE_UNCLEAR",),
     "server.admin.approval_rules": ("execution.policy.approval_rules:ADD", "server.admin._rule_fields:check_fields"),
     "server.admin.approvals": ("execution.sagas.publishing._draft_revision:revised_subject",),
+    "server.admin.lookup": ("server.admin._read_log:find_read",),
     "server.admin.proposals": (
         "execution.sagas.withdrawal.saga:WITHDRAW",
         "execution.sagas.withdrawal.saga:withdrawal_proposal",
@@ -93,6 +94,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.agent_api.results:untrusted_fields",
     ),
     "server.cli.approval_view": ("server.admin.approvals:ApprovalScreen",),
+    "server.cli.status": ("server.admin._read_log:find_read",),
     "server.configuration.validation": (
         "execution.sagas.publishing.purge_urls:BATCHES_MAX",
         "execution.sagas.publishing.purge_urls:LIVE",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from execution.store import pending
-from server.admin._read_log import find_read
 from server.exits import WHICH_COMMAND, CommandFailed
 
 if TYPE_CHECKING:
@@ -17,6 +16,8 @@ if TYPE_CHECKING:
 
 async def find_status(at: Installation, command: str) -> CommandView:
     """Return a command's status by ID or idempotency key. Raises CommandFailed if not found."""
+    from server.admin._read_log import find_read
+
     by_id = command.startswith("cmd_")
     view = await (at.status.view(command) if by_id else at.status.by_key(at.tenant, command))
     if view is None and await find_read(at, command):

@@ -13,7 +13,6 @@ from rich.console import RenderableType
 
 from execution.core._tools import wrapped_tool_name
 from execution.core.states import CommandKind
-from server.admin._read_log import find_read
 from server.admin.lookup import find_status, saga_of
 from server.cli.freeze import format_restrictions
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_home, with_installation
@@ -52,6 +51,7 @@ def status(
     Exit codes: 5 needs review, 6 awaiting approval, 7 outcome unknown.
     """
 
+    from server.admin._read_log import find_read
     from server.jobs.archive import archive_of_saga
 
     async def run_status(at: Installation) -> int:
