@@ -11,7 +11,7 @@ from typing import Any, Final
 from adapters._database.mysql.clauses import parse
 from adapters._database.mysql.names import literal, quoted
 from adapters._database.mysql.types import type_of
-from adapters._database.rows.catalog import Column
+from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, column_list
 from adapters._database.statement.clauses import Statement
 from adapters._database.statement.text import Fragment
@@ -52,6 +52,9 @@ class MysqlDialect(Dialect):
     def among(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
         listed = ", ".join(f"({', '.join(map(self.literal, row, columns))})" for row in rows)
         return f"({column_list([column.name for column in columns])}) IN ({listed})"
+
+    def index_hint(self, table: Table, columns: Sequence[str]) -> str:
+        return " FORCE INDEX (PRIMARY)" if table.uniques.get("PRIMARY") == tuple(columns) else ""
 
     def lock(self, alias: str) -> str:
         return " FOR UPDATE"

@@ -63,6 +63,10 @@ class Dialect(Part):
         """Return the condition that these columns have the values of one of the rows."""
         return f"({column_list([column.name for column in columns])}) IN ({self.values(columns, rows)})"
 
+    def index_hint(self, table: Table, columns: Sequence[str]) -> str:
+        """Return what follows a table's name so that a lookup by these columns locks no other row."""
+        return ""
+
     def comparable(self, sql: str, column: Column, values: Sequence[Stored]) -> str:
         """Return a column of `values` in a form that is compared as the table's column is."""
         return sql

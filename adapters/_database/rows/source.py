@@ -135,7 +135,7 @@ class RowSource:
         only = "ONLY " if is_only and table.is_inherited else ""
         query = (
             f"SELECT {', '.join(self.select_list(table, names, 't'))}, v.column{len(columns) + 1} FROM ({listed}) AS v "
-            f"{self.dialect.lookup_join} {only}{table.sql} AS t ON {condition}"
+            f"{self.dialect.lookup_join} {only}{table.sql} AS t{self.dialect.index_hint(table, columns)} ON {condition}"
         )
         limit = max(budget.rows, 0) + 1 if budget else limit
         query += "" if limit is None else f" LIMIT {limit + len(removed)}"
