@@ -11,7 +11,7 @@ from tests.documented_rules import add_documented_rule
 SCHEMA = f"""
 CREATE TABLE customer (id integer PRIMARY KEY, email text UNIQUE, phone text, credit integer);
 CREATE TABLE login (id integer PRIMARY KEY, email text REFERENCES customer (email) ON UPDATE CASCADE);
-{numbers(8)} INSERT INTO customer SELECT i, 'c' || i, NULL, 0 FROM n;
+{numbers(8)} INSERT INTO customer SELECT i, replace('c#', '#', CAST(i AS char(1))), NULL, 0 FROM n;
 INSERT INTO login VALUES (1, 'c8');
 """
 

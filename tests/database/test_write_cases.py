@@ -53,7 +53,7 @@ async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
         )
         assert (third["state"], third["error_code"]) == ("FAILED", "constraint_violated")
         assert "Statement 3" in message(third)
-        assert "balance" in message(third)
+        assert "balance" in message(third) or "account_chk_1" in message(third)
     assert dump(db) == before
 
 

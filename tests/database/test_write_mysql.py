@@ -79,7 +79,7 @@ async def test_a_lock_timeout_leaves_neither_the_marker_nor_an_earlier_statement
 
 async def test_the_orchestrator_retries_a_deadlock(my, tmp_path):
     my.sql(f"{ACCOUNTS} CREATE TABLE weight (n int)")
-    desk = await asyncio.to_thread(home_for, my, tmp_path, lock_timeout_s=40)
+    desk = await asyncio.to_thread(home_for, my, tmp_path, lock_timeout_s=20)
     loop = asyncio.get_running_loop()
     attempts = []
     with my.session() as other:
