@@ -10,6 +10,7 @@ import pytest
 from adapters._database.review.differences import json_difference
 from adapters._database.rows.geometry import as_coordinates
 from tests.connectors import call, connected
+from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import Writer, arguments, hiding, numbers
 from tests.integration.plans.screens import phone
@@ -23,7 +24,7 @@ CREATE TABLE product (id integer PRIMARY KEY, name text, price numeric(8, 2));
 INSERT INTO customer VALUES (41, 'Ann', 'Lee', 'ann@example.com'), (14, 'Bob', 'Roy', 'bob@example.com');
 {numbers(20)} INSERT INTO orders SELECT i, 'paid', CASE i WHEN 12 THEN 14 ELSE 41 END FROM n;
 {numbers(3)} INSERT INTO item SELECT i, 12, 1 FROM n; INSERT INTO visit VALUES (1, 14), (2, 14);
-{numbers(1500)} INSERT INTO product SELECT i, 'Lamp ' || i, 5 + i * 0.37 FROM n;
+{numbers(1500)} INSERT INTO product SELECT i, replace('Lamp N', 'N', CAST(i AS char(4))), 5 + i * 0.37 FROM n;
 """
 SIDEWAYS = "return [...document.querySelectorAll('html, .wide')].filter((e) => e.scrollWidth > e.clientWidth).length"
 RISE = ("UPDATE product SET price = CASE WHEN id IN (7, 800, 1499) THEN 0.01 ELSE round(price * 1.1, 2) END", 1500)
@@ -33,6 +34,7 @@ RISE_SUMMARY = (
 )
 
 
+@on_all_databases
 async def test_rows_and_foreign_keys_name_their_owner_and_a_new_label_does_not_stop_the_write(db):
     writer = Writer(db, STORE)
     refund = await writer.propose("UPDATE orders SET status = 'refunded' WHERE id = 12")
@@ -52,6 +54,7 @@ async def test_rows_and_foreign_keys_name_their_owner_and_a_new_label_does_not_s
     assert "Bob" not in repr(proposed.preview)
 
 
+@on_all_databases
 async def test_a_cascade_is_one_sentence_with_counts(db):
     proposed = await Writer(db, STORE).propose("DELETE FROM customer WHERE id = 14")
     assert proposed.changes[0].name == "customer 14 (Bob Roy)"
@@ -60,6 +63,7 @@ async def test_a_cascade_is_one_sentence_with_counts(db):
     ]
 
 
+@on_all_databases
 async def test_many_rows_are_summed_up_with_the_exceptions_first(db):
     writer = Writer(db, STORE)
     listed = (await writer.propose(RISE)).preview.changes
@@ -74,6 +78,7 @@ async def test_many_rows_are_summed_up_with_the_exceptions_first(db):
     assert foreign[1] == 'status becomes "void" in 20 rows of orders.'
 
 
+@on_all_databases
 async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db, monkeypatch):
     monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(db, STORE)
@@ -86,13 +91,15 @@ async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db,
     assert (len(sampled), min(sampled), max(sampled)) == (10, 1, 1500)
 
 
+@on_all_databases
 async def test_json_shows_its_changed_keys_and_a_long_text_its_changed_words(db):
     settings = {"billing": {"net_days": 30, "vat": "DE1"}, "notes": ["x" * 20] * 800}
     changed = {"billing": {"net_days": 90}, "notes": settings["notes"]}
+    kind = "text" if db.is_sqlite else "json" if db.is_mysql else "jsonb"
     text = " ".join(f"word{n}" for n in range(3000))
     writer = Writer(
         db,
-        f"""CREATE TABLE firm (id integer PRIMARY KEY, settings {"text" if db.is_sqlite else "jsonb"}, terms text);
+        f"""CREATE TABLE firm (id integer PRIMARY KEY, settings {kind}, terms text);
         INSERT INTO firm VALUES (1, '{json.dumps(settings)}', '{text}')""",
     )
     proposed = await writer.round_trip(

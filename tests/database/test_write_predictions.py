@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.database.conftest import on_all_databases
 from tests.database.writing import Writer, hiding, numbers
 
 
@@ -12,6 +13,7 @@ async def refusal(writer, code, *statements):
 
 
 async def test_checks_and_unique_expressions_are_tested_before_the_approval(db):
+    """MySQL has no partial indexes. Its checks and prefix indexes are in test_mysql_preview.py."""
     writer = Writer(
         db,
         """CREATE TABLE mail (id integer PRIMARY KEY, addr varchar(40), owner integer, is_main boolean,
@@ -50,6 +52,7 @@ async def test_a_check_on_a_column_with_a_collation_is_left_to_sqlite(lite):
     assert lite.sql("SELECT state FROM firm") == [("open",)]
 
 
+@on_all_databases
 async def test_refused_statements_say_what_to_do_instead(db):
     writer = Writer(db, "CREATE TABLE job (id integer PRIMARY KEY, state text)")
     for sql, part in {
@@ -122,6 +125,7 @@ async def test_the_applications_functions_work_if_their_code_only_reads_what_age
     assert "earlier statement" in await refusal(writer, "unsafe_function", "UPDATE label SET name = ''", update)
 
 
+@on_all_databases
 async def test_a_left_out_column_can_be_set_to_a_constant_and_restored(db, monkeypatch):
     writer = Writer(
         db,
@@ -161,7 +165,8 @@ async def test_a_left_out_column_can_be_set_to_a_constant_and_restored(db, monke
     assert created.changes[0].after == {"id": 3, "name": "Cy", "password": "!"}
     assert stored[2] == (3, "Cyd", "!", "new")
     await written_and_undone("INSERT INTO usr (id, password) SELECT id + 5, '!' FROM usr WHERE id = 1")
-    await written_and_undone("INSERT INTO usr VALUES (1, '', '!', NULL) ON CONFLICT (id) DO UPDATE SET password = '!'")
+    upsert = "ON DUPLICATE KEY UPDATE" if db.is_mysql else "ON CONFLICT (id) DO UPDATE SET"
+    await written_and_undone(f"INSERT INTO usr VALUES (1, '', '!', NULL) {upsert} password = '!'")
     await written_and_undone("UPDATE visit SET secret = NULL")
     await written_and_undone("INSERT INTO visit VALUES ('new', 2, NULL)")
 

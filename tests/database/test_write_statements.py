@@ -42,31 +42,43 @@ def stamp(db, table):
     return trigger(db, "stamp", "BEFORE UPDATE", table, "NEW.last_update = CURRENT_TIMESTAMP")
 
 
+@on_all_databases
 async def test_forms_of_update_show_the_stored_values(shop):
+    table = "customer" if shop.db.is_mysql else "CUSTOMER"
     forms = {
         "UPDATE customer SET note = '100% :x $1 ?; -- ''q''' WHERE id = 1;": "100% :x $1 ?; -- 'q'",
-        "/* why; */ update CUSTOMER set NOTE = 'NULL' -- a, b\n where id = 1 -- end": "NULL",
-        "UPDATE customer AS c SET note = upper(c.name) WHERE c.id = 1 RETURNING *": "ANN",
-        "UPDATE customer SET (note) = (SELECT subject FROM ticket WHERE id > customer.id) WHERE id = 1": "Late",
-        "UPDATE customer SET note = t.subject FROM ticket t, message m WHERE t.customer_id = customer.id": "Late",
-        "WITH x AS (SELECT 1 AS n) UPDATE customer SET note = 'w' WHERE id IN (SELECT n FROM x)": "w",
-        "UPDATE customer SET note = CASE WHEN name IS DISTINCT FROM 'x' THEN 12 END WHERE id = 1": "12",
+        f"/* why; */ update {table} set NOTE = 'NULL' -- a, b\n where id = 1 -- end": "NULL",
+        "UPDATE customer AS c SET note = (SELECT subject FROM ticket WHERE id > c.id) WHERE c.id = 1": "Late",
     }
+    both = "note = name, name = 'A'"
+    if not shop.db.is_mysql:  # its own forms are in test_mysql_preview.py
+        both = "(name, note) = ('A', name)"
+        forms |= {
+            "UPDATE customer AS c SET note = upper(c.name) WHERE c.id = 1 RETURNING *": "ANN",
+            "UPDATE customer SET (note) = (SELECT subject FROM ticket WHERE id > customer.id) WHERE id = 1": "Late",
+            "UPDATE customer SET note = t.subject FROM ticket t, message m WHERE t.customer_id = customer.id": "Late",
+            "WITH x AS (SELECT 1 AS n) UPDATE customer SET note = 'w' WHERE id IN (SELECT n FROM x)": "w",
+            "UPDATE customer SET note = CASE WHEN name IS DISTINCT FROM 'x' THEN 12 END WHERE id = 1": "12",
+        }
     for sql, value in forms.items():
         proposed = await shop.round_trip(sql)
         assert proposed.shown == [("change", "customer 1 (Ann, ann@example.com)", {"note": None}, {"note": value})]
-    pair = await shop.round_trip("UPDATE customer SET (name, note) = ('A', name) WHERE id = 1")
+    pair = await shop.round_trip(f"UPDATE customer SET {both} WHERE id = 1")
     assert pair.changes[0].after == {"name": "A", "note": "Ann"}
     facts = {"tables": ["customer"], "statements": ["update"], "columns": ["customer.name", "customer.note"], "rows": 1}
     assert pair.preview.facts == facts
 
 
+@on_all_databases
 async def test_forms_of_insert_show_the_new_rows(shop):
     several = await shop.round_trip(("INSERT INTO account VALUES (3, 1), (4, (SELECT max(id) FROM account))", 2))
     assert [each.after for each in several.changes] == [{"id": 3, "balance": 1}, {"id": 4, "balance": 2}]
     copied = await shop.round_trip(("INSERT INTO account (balance, id) SELECT balance, id + 10 FROM account", 2))
     assert [each.after for each in copied.changes] == [{"id": 11, "balance": 100}, {"id": 12, "balance": 10}]
     await shop.round_trip(("INSERT INTO account SELECT 5, 5 UNION SELECT 6, 6", 2))
+
+
+async def test_on_conflict_shows_which_rows_are_new_and_which_change(shop):
     skipped = await shop.round_trip("INSERT INTO account VALUES (1, 0), (3, 3), (3, 4) ON CONFLICT DO NOTHING")
     assert skipped.shown == [("create", "account 3", None, {"id": 3, "balance": 3})]
     merge = "ON CONFLICT (id) DO UPDATE SET balance = account.balance + excluded.balance WHERE account.id < 2"
@@ -75,7 +87,9 @@ async def test_forms_of_insert_show_the_new_rows(shop):
     assert merged.preview.facts["statements"] == ["insert", "update"]
 
 
+@on_all_databases
 async def test_bad_and_unsupported_statements_are_refused_before_the_approval(shop):
+    joined = "ticket, message m SET subject = m.id" if shop.db.is_mysql else "ticket SET subject = m.id FROM message m"
     refused = {
         "DROP TABLE message": "unsupported_statement",
         "TRUNCATE message": "unsupported_statement",
@@ -97,7 +111,7 @@ async def test_bad_and_unsupported_statements_are_refused_before_the_approval(sh
         "UPDATE customer SET name = NULL WHERE id = 1": "constraint_violated",
         "UPDATE customer SET email = 'ann@example.com' WHERE id = 2": "constraint_violated",
         "INSERT INTO ticket VALUES (8, 99, '')": "constraint_violated",
-        "UPDATE ticket SET subject = m.id FROM message m WHERE m.ticket_id = ticket.id": "ambiguous_update",
+        f"UPDATE {joined} WHERE m.ticket_id = ticket.id": "ambiguous_update",
     }
     before = dump(shop.db)
     codes = {}
@@ -109,9 +123,12 @@ async def test_bad_and_unsupported_statements_are_refused_before_the_approval(sh
     assert dump(shop.db) == before
 
 
+@on_all_databases
 async def test_left_out_data_cannot_be_read_or_computed_in_any_clause(shop):
     unknown = "current_timestamp"
-    conflict = "INSERT INTO customer (id, name) VALUES (1, 'x') ON CONFLICT"
+    upsert = "ON DUPLICATE KEY UPDATE" if shop.db.is_mysql else "ON CONFLICT (id) DO UPDATE SET"
+    new_id = "VALUES(id)" if shop.db.is_mysql else "excluded.id"
+    conflict = f"INSERT INTO customer (id, name) VALUES (1, 'x') {upsert}"
     for sql in (
         "UPDATE customer SET password_hash = name WHERE id = 1",
         "UPDATE customer SET note = 'x' WHERE password_hash LIKE 'HASH-O%'",
@@ -119,9 +136,8 @@ async def test_left_out_data_cannot_be_read_or_computed_in_any_clause(shop):
         f"INSERT INTO ticket VALUES (8, 1, (SELECT max(password_hash) FROM customer) || {unknown})",
         f"INSERT INTO ticket SELECT 8, 1, password_hash || {unknown} FROM customer WHERE id = 1",
         "INSERT INTO customer VALUES (3, 'a', 'b', 'c', lower('d'))",
-        f"{conflict} (id) DO UPDATE SET note = customer.password_hash",
-        f"{conflict} (id) DO UPDATE SET note = CASE WHEN excluded.id = 1 THEN "
-        "(SELECT max(password_hash) FROM customer) END",
+        f"{conflict} note = customer.password_hash",
+        f"{conflict} note = CASE WHEN {new_id} = 1 THEN (SELECT max(password_hash) FROM customer) END",
         "DELETE FROM account WHERE id IN (SELECT id FROM customer JOIN (SELECT 'HASH-ONE' AS password_hash) g "
         "USING (password_hash))",
         f"DELETE FROM {shop.client.settings.marker}",
@@ -156,6 +172,7 @@ async def test_later_statements_see_the_earlier_ones(shop):
     assert "Statement 2: It would update 11 rows" in forgotten.message
 
 
+@on_all_databases
 async def test_a_parent_and_a_child_with_generated_values_are_shown(db):
     writer = Writer(
         db,
@@ -164,7 +181,7 @@ async def test_a_parent_and_a_child_with_generated_values_are_shown(db):
         CREATE TABLE line (id {serial(db)}, invoice_id integer NOT NULL REFERENCES invoice, n integer,
           twice integer GENERATED ALWAYS AS (n * 2) STORED)""",
     )
-    newest = "last_insert_rowid()" if db.is_sqlite else "lastval()"
+    newest = "last_insert_rowid()" if db.is_sqlite else "last_insert_id()" if db.is_mysql else "lastval()"
     proposed = await writer.round_trip(
         "INSERT INTO invoice (code) VALUES ('A')",
         f"INSERT INTO line (invoice_id, n) VALUES ({newest}, 1)",
@@ -177,7 +194,8 @@ async def test_a_parent_and_a_child_with_generated_values_are_shown(db):
     assert proposed.changes[4].after == {"state": "sent", "at": f"{LATER}current_timestamp>"}
     assert proposed.result.output["first_rows"][0]["values"]["id"] == 1
 
-    await writer.run("INSERT INTO invoice DEFAULT VALUES", "INSERT INTO line (invoice_id, n) SELECT id, 4 FROM invoice")
+    defaults = "VALUES ()" if db.is_mysql else "DEFAULT VALUES"
+    await writer.run(f"INSERT INTO invoice {defaults}", "INSERT INTO line (invoice_id, n) SELECT id, 4 FROM invoice")
     await writer.round_trip("DELETE FROM line", "DELETE FROM invoice")
 
     unknown = await writer.propose(
@@ -328,19 +346,29 @@ async def test_triggers_are_named_and_redo_their_part_in_an_undo(db):
     assert db.sql(amounts) == [(5, 5)]
 
 
+@on_all_databases
 async def test_a_trigger_may_adjust_a_value_but_not_drop_the_change(db):
     lower = "UPDATE t SET email = lower(email) WHERE id = NEW.id" if db.is_sqlite else "NEW.email := lower(NEW.email)"
+    if db.is_mysql:
+        lower = f"SET {lower}"
     writer = Writer(
         db,
         f"""CREATE TABLE t (id integer PRIMARY KEY, email text); INSERT INTO t VALUES (1, 'a');
-        {trigger(db, "lowered", "AFTER UPDATE" if db.is_sqlite else "BEFORE UPDATE", "t", lower)}
-        {trigger(db, "kept", "BEFORE DELETE", "t", "SELECT RAISE(IGNORE)" if db.is_sqlite else "RETURN NULL")}""",
+        {trigger(db, "lowered", "AFTER UPDATE" if db.is_sqlite else "BEFORE UPDATE", "t", lower)}""",
     )
     adjusted = await writer.round_trip("UPDATE t SET email = 'B'")
     assert "lowered on t may adjust email" in " ".join(adjusted.preview.changes.notes)
     assert adjusted.result.output["first_rows"][0]["values"] == {"id": 1, "email": "b"}
     dropped = await writer.refused(writer.run("UPDATE t SET email = 'A'"))
     assert (dropped.code, "lowered" in dropped.message) == ("outcome_differs", True)
+
+
+async def test_a_trigger_that_cancels_a_deletion_is_announced(db):
+    writer = Writer(
+        db,
+        f"""CREATE TABLE t (id integer PRIMARY KEY); INSERT INTO t VALUES (1);
+        {trigger(db, "kept", "BEFORE DELETE", "t", "SELECT RAISE(IGNORE)" if db.is_sqlite else "RETURN NULL")}""",
+    )
     skipped = await writer.propose("DELETE FROM t")
     assert all(part in skipped.preview.warning for part in ("kept on t may cancel", "UPDATE"))
     assert (await writer.refused(skipped.apply())).code == "outcome_differs"

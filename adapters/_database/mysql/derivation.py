@@ -59,6 +59,13 @@ class _Queries(Derivation):
     def query(self, body: str, *, is_distinct: bool = False) -> str:
         return f"{self._with_clause()}SELECT {'DISTINCT ' if is_distinct else ''}* FROM ({body}) AS remit_query"
 
+    async def probe(self, body: str) -> int:
+        """The `*` that `query` adds would count as a use of every column that looks secret."""
+        return await self._probe_query(f"{self._with_clause()}({body})")
+
+    def _denial(self, message: str) -> Rejected:
+        return super()._denial(f"{message} It says the same of a name that does not exist, so check spelling and case.")
+
     @asynccontextmanager
     async def stream(self, query: str) -> AsyncIterator[AsyncIterator[Sequence[Any]]]:
         """A SELECT only warns of a failed conversion, after which `name = 0` matches every name."""
@@ -92,6 +99,12 @@ class _Search(_Queries, SearchDerivation):
         for each in assignments:
             self._require_not_generated(columns[each.column], each.value)
         super().assign(from_old_values(self.statement, assignments, columns))
+
+    async def check(self) -> None:
+        """Compile the values in a WHERE clause too, which like SET allows no aggregate or window function."""
+        await super().check()
+        if tests := [f"({each.value}) IS NULL" for each in self.assignments if each.value.calls]:
+            await self.probe(f"SELECT 1 FROM {self._tables()} WHERE {' OR '.join(tests)}")
 
     def _tables(self) -> str:
         statement = self.statement

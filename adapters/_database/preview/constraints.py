@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from adapters._database.preview.expression_constraints import failed_check, require_unique_expressions
 from adapters._database.preview.trigger_adjustments import settable_columns
@@ -39,10 +39,7 @@ async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) ->
         stored = _stored_as_predicted(source, table, group)
         if found := await failed_check(source, table, group, stored):
             raise _violation(f"{found}.")
-        for name, column in table.columns.items():
-            if column.is_required and (name in stored or not triggers) and any(_nulls(each, column) for each in group):
-                hint = " It is left out, but a statement can set it to a constant." if column.is_hidden else ""
-                raise _violation(f"{table.label}.{name} must not be null.{hint}")
+        _require_values(table, group, stored if triggers else table.columns)
         if not source.overlay.is_disturbed(table):
             for columns in table.uniques.values():
                 if set(columns) <= certain:
@@ -77,6 +74,18 @@ def _stored_as_predicted(source: RowSource, table: Table, changes: Sequence[RowC
                 names -= settable_columns(source.dialect, table, trigger, action)
                 names -= {name for name in names if trigger.may_set(name)}
     return names
+
+
+def _require_values(table: Table, changes: Sequence[RowChange], certain: Collection[str]) -> None:
+    """Raises Rejected with all of these columns that are required and would be null."""
+    required = [column for name, column in table.columns.items() if column.is_required and name in certain]
+    missing = [column for column in required if any(_nulls(change, column) for change in changes)]
+    if not missing:
+        return
+    message = f"{', '.join(f'{table.label}.{column.name}' for column in missing)} must not be null."
+    if any(column.is_hidden for column in missing):
+        message += " A statement can set a left-out column to a constant."
+    raise _violation(message)
 
 
 def _nulls(change: RowChange, column: Column) -> bool:

@@ -137,9 +137,9 @@ def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Frag
     return text, verb, start
 
 
-def parse(sql: str, kind: str = "", *, is_sqlite: bool = False) -> Statement:
+def parse(sql: str, kind: str) -> Statement:
     """Raises Rejected unless the text is one INSERT, UPDATE or DELETE in the grammar with FROM and ON CONFLICT."""
-    text, verb, start = find_write(tokenize(sql, kind, is_sqlite=is_sqlite))
+    text, verb, start = find_write(tokenize(sql, kind))
     text = text[: text.find("returning")]
     rest = text[start + 1 :]
     ignores_conflicts = rest.at(0) == "or" and rest.at(1) == "ignore"

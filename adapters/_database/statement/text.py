@@ -159,9 +159,8 @@ class Fragment:
         return "".join(pieces) + self.source[position : self.tokens[-1].end]
 
 
-def tokenize(sql: str, kind: str = "", *, is_sqlite: bool = False) -> Fragment:
+def tokenize(sql: str, kind: str) -> Fragment:
     """Split SQL into tokens. Names are folded as the database folds them."""
-    kind = kind or ("sqlite" if is_sqlite else "postgresql")
     lexer = Lexer.of(kind)()
     try:
         found = lexer.tokenizer().tokenize(sql)
