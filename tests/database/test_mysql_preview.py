@@ -276,6 +276,34 @@ async def test_text_that_unicode_cannot_carry_is_refused(my):
     assert (await refusal(Writer(my, schema), "DELETE FROM t")).code == "invalid_value"
 
 
+async def test_text_is_compared_with_a_number_only_if_it_is_one(my):
+    writer = Writer(my, "CREATE TABLE t (id int PRIMARY KEY, s longtext); INSERT INTO t VALUES (1, 'abc'), (2, '5')")
+    for condition in ("s = 0", "false = t.s", "`s` NOT IN (-1, 5)"):
+        assert (await refusal(writer, f"DELETE FROM t WHERE {condition}")).code == "invalid_value"
+    assert (await writer.propose("UPDATE t SET s = 6 WHERE id = 2 AND s = 5")).changes[0].after == {"s": "6"}
+
+
+async def test_a_value_that_only_the_writer_evaluates_cannot_use_a_left_out_column(my):
+    writer = Writer(my, TEAM, **hiding(my, "Member.pin"))
+    renamed = "WITH d (i, n, a, b, x) AS (SELECT * FROM Member)"
+    for query in (
+        "SELECT x FROM (SELECT pin AS x FROM Member) d LIMIT 1",
+        "SELECT IF(USER() LIKE '%writer%', x, '') FROM (SELECT pin AS x FROM Member) d LIMIT 1",
+        "SELECT id FROM (SELECT id, pin AS x FROM Member) d ORDER BY x LIMIT 1",
+        "SELECT max(id) FROM (SELECT id, pin AS x FROM Member) d GROUP BY x LIMIT 1",
+        "SELECT max(id) FROM Member WHERE USER() LIKE '%writer%' AND pin = '1234'",
+        f"{renamed} SELECT max(x) FROM d",
+        f"{renamed} SELECT count(*) FROM d JOIN (SELECT '1234' AS x) g USING (x)",
+    ):
+        value = f"CONCAT(CURDATE(), ({query}))"
+        for sql in (
+            f"UPDATE post SET title = {value} WHERE id = 1",
+            f"INSERT INTO post (id, title) VALUES (5, {value})",
+            f"INSERT INTO post (id, title) SELECT 5, {value}",
+        ):
+            assert (await refusal(writer, sql)).code == "left_out", sql
+
+
 async def test_a_new_secret_column_stops_only_the_statements_that_use_it(my):
     writer = Writer(my, TEAM)
     my.sql("ALTER TABLE Member ADD api_token varchar(20) DEFAULT 'HASH'")

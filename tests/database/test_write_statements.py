@@ -140,7 +140,7 @@ async def test_left_out_data_cannot_be_read_or_computed_in_any_clause(shop):
         f"{conflict} note = CASE WHEN {new_id} = 1 THEN (SELECT max(password_hash) FROM customer) END",
         "DELETE FROM account WHERE id IN (SELECT id FROM customer JOIN (SELECT 'HASH-ONE' AS password_hash) g "
         "USING (password_hash))",
-        f"DELETE FROM {shop.client.settings.marker}",
+        f"DELETE FROM {shop.client.settings.marker}".replace('"', ""),
     ):
         for earlier in ((), ("UPDATE customer SET note = 'n' WHERE id = 1",)):
             with pytest.raises(Exception) as caught:  # noqa: PT011 (the code is compared below)

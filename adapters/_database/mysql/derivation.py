@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from adapters._database.mysql.assignments import from_old_values
 from adapters._database.mysql.session import MysqlSession
+from adapters._database.mysql.text_comparisons import with_conversion_warnings
 from adapters._database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters._database.preview.inserts import Derivations, InsertDerivation, UpsertDerivation
 from adapters._database.preview.screening import Screened
@@ -88,6 +89,7 @@ class _Search(_Queries, SearchDerivation):
     def __init__(self, source: RowSource, screened: Screened) -> None:
         super().__init__(source, screened)
         self.alias = str(self.statement.target[-1:]) or self.alias  # in its own case, which can matter
+        self.where = with_conversion_warnings(self.statement.where, screened.mentioned.values())
         if self.joined and not self.table.visible_key:
             raise Rejected(
                 "unsupported_statement",
@@ -167,7 +169,9 @@ class _Insert(_Queries, InsertDerivation):
 
     async def check(self) -> None:
         if self._rows is None:
-            await self._probe_query(self._over_source(str(self.statement.source), "1"))
+            # MySQL checks the reader's rights only for those columns of a subquery that are used.
+            items = ", ".join(f"c{index}" for index in range(len(self._columns)))
+            await self._probe_query(self._over_source(str(self.statement.source), items))
             return
         texts = {str(text) for row in self._rows for text in row if not text.is_constant}
         for body in _unions([[f"({text}) IS NULL"] for text in texts if text.lower() != "default"]):

@@ -13,8 +13,8 @@ from adapters._database.rows.catalog import Name
 
 _NAME: Final = r"""(?:`[^`]+`|"[^"]+"|[\w$]++)"""
 _QUALIFIED: Final = rf"(?:({_NAME})\s*\.\s*)?({_NAME})"
-_SPACE: Final = r"(?:\s|/\*.*?\*/|(?:--|\#)[^\n]*\n)*+"
-_MODIFIERS: Final = rf"(?:(?:low_priority|high_priority|delayed|quick|ignore|into|from)\b{_SPACE})*+"
+_SPACE: Final = r"(?>\s|/\*.*?\*/|(?:--|\#)[^\n]*\n)*+"
+_MODIFIERS: Final = rf"(?>(?:low_priority|high_priority|delayed|quick|ignore|into|from)\b{_SPACE})*+"
 _FLAGS: Final = re.I | re.S
 _INSERT: Final = re.compile(rf"\b(?:insert|replace)\b(?={_SPACE}{_MODIFIERS}{_QUALIFIED})", _FLAGS)
 _SEARCH: Final = re.compile(

@@ -15,8 +15,8 @@ from adapters._database.statement.text import Lexer
 from remit import Rejected
 
 _PIECE: Final = re.compile(
-    r"""(?P<kept> '(?:[^'\\]|\\.|'')*+' | `[^`]*` )
-      | "(?P<string> (?:[^"\\]|\\.|"")*+ )"
+    r"""(?P<kept> '(?>[^'\\]|\\.|'')*+' | `[^`]*` )
+      | "(?P<string> (?>[^"\\]|\\.|"")*+ )"
       | (?P<executable> /\*(?:M?!|\+) )
       | (?P<comment> /\*.*?\*/ | (?:\#|--(?=[\x00-\x20\x7f]|$))[^\n]* )
       | (?P<minus> -(?=-) )

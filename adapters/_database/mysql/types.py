@@ -330,7 +330,7 @@ def type_of(column: Column) -> ValueType:
 
 def members(declared: str) -> list[str]:
     """Return the members of an ENUM or a SET."""
-    return [unescaped(each) for each in re.findall(r"'((?:[^'\\]|\\.|'')*+)'", declared)]
+    return [unescaped(each) for each in re.findall(r"'((?>[^'\\]|\\.|'')*+)'", declared)]
 
 
 @lru_cache(maxsize=1024)
