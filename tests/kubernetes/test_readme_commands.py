@@ -49,7 +49,7 @@ async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, tmp_pa
         terminal.variables["KUBECONFIG"] = os.environ["KUBECONFIG"]
         terminal.provide("npx", f'shift 2 && exec {installed("mcp-servers", "mcp-server-filesystem")} "$@"')
         url = f"{database.url}&user={database.owner}"
-        terminal.run(wrap_postgresql.replace("postgresql://owner@db.example.org/shop", url), [OWNER_PASSWORD])
+        terminal.run(wrap_postgresql.replace("postgresql://owner@db.example.org/shop", url), ["anna", OWNER_PASSWORD])
         for line in wraps:
             terminal.run(line)
         running = terminal.start(up, LOGIN_LINK)
