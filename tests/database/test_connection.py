@@ -3,27 +3,32 @@
 import pytest
 
 from execution.api.model import Rejected, Secret, Unavailable
+from tests.database.conftest import on_all_databases, on_servers
 
-TABLE = "CREATE TABLE t (id integer PRIMARY KEY, note text, pin text CHECK (note <> 'bad')); "
+TABLE = "CREATE TABLE t (id integer PRIMARY KEY, note text, pin text, CHECK (note <> 'bad')); "
 ROW = "INSERT INTO t VALUES (1, '100%', 'hidden-value')"
 
 
+@on_all_databases
 async def test_a_write_stays_only_after_commit(db):
     db.sql(TABLE + ROW)
     client = db.connect()
     async with client.writing() as session:
         assert (await session.run("UPDATE t SET note = 'lost' WHERE note LIKE '100%'")).count == 1
     async with client.writing() as session:
-        async with session.stream("UPDATE t SET note = note || '!' RETURNING note") as rows:
+        changed = "UPDATE t SET note = replace(note, '%', '%!')"
+        if db.is_mysql:
+            await session.run(changed)
+        async with session.stream("SELECT note FROM t" if db.is_mysql else f"{changed} RETURNING note") as rows:
             assert [row async for row in rows] == [("100%!",)]
-        await session.run(
-            f"INSERT INTO {client.settings.marker} (key) VALUES ({'?1' if db.is_sqlite else '$1'})", ["k"]
-        )
+        marker = f'INSERT INTO {client.settings.marker} ("key", summary, written_at)'
+        await session.run(f"{marker} VALUES ({'?1' if db.is_sqlite else '$1'}, '', CURRENT_TIMESTAMP)", ["k"])
         await session.commit()
     assert db.sql("SELECT note FROM t") == [("100%!",)]
 
 
 @pytest.mark.parametrize("sql", ["DELETE FROM t; COMMIT", "DELETE FROM t\0 WHERE id = 2", "DELETE FROM t -- \ud800"])
+@on_all_databases
 async def test_the_writer_takes_one_whole_statement(db, sql):
     db.sql(TABLE + ROW)
     with pytest.raises(Rejected):
@@ -32,9 +37,10 @@ async def test_the_writer_takes_one_whole_statement(db, sql):
     assert db.sql("SELECT count(*) FROM t") == [(1,)]
 
 
+@on_all_databases
 async def test_the_reader_cannot_write_or_see_what_is_left_out(db):
     db.sql(TABLE + ROW)
-    client = db.connect(leave_out=["main.t.pin", "public.t.pin"])
+    client = db.connect(leave_out=[f"{db.schema}.t.pin"])
     for sql in ("DELETE FROM t", "SELECT pin FROM t", f"SELECT * FROM {client.settings.marker}"):
         with pytest.raises(Rejected) as caught:
             async with client.reading() as session:
@@ -42,13 +48,14 @@ async def test_the_reader_cannot_write_or_see_what_is_left_out(db):
         assert caught.value.code in ("read_only", "permission_denied")
 
 
+@on_all_databases
 async def test_an_error_has_the_databases_message_without_hidden_values(db):
     db.sql(TABLE + ROW)
     with pytest.raises(Rejected) as caught:
-        async with db.connect(leave_out=["main.t.pin", "public.t.pin"]).writing() as session:
+        async with db.connect(leave_out=[f"{db.schema}.t.pin"]).writing() as session:
             await session.run("UPDATE t SET note = 'bad'")
     assert caught.value.code == "constraint_violated"
-    assert "check constraint" in caught.value.message.lower()
+    assert ("constraint" if db.is_mysql else "check constraint") in caught.value.message.lower()
     assert "hidden-value" not in caught.value.message
 
 
@@ -58,12 +65,16 @@ async def test_values_are_postgresqls_own_text(pg):
     assert result.rows == [("t", "infinity", "[0:1]={1,2}", '{"a": 1.10}', None)]
 
 
-async def test_an_aborted_transaction_does_not_pass_for_committed(pg):
-    async with pg.connect().writing() as session:
+@on_servers
+async def test_an_aborted_transaction_does_not_pass_for_committed(db):
+    db.sql(TABLE)
+    async with db.connect().writing() as session:
+        await session.run(ROW)
         with pytest.raises(Rejected):
-            await session.run("SELECT 1 / 0")
+            await session.run(ROW)
         with pytest.raises(Rejected):
             await session.commit()
+    assert db.sql("SELECT id FROM t") == []
 
 
 async def test_a_connection_lost_at_commit_is_an_unknown_outcome(pg):
@@ -74,11 +85,12 @@ async def test_a_connection_lost_at_commit_is_an_unknown_outcome(pg):
             await session.commit()
 
 
-async def test_a_wrong_password_is_an_outage(pg):
+@on_servers
+async def test_a_wrong_password_is_an_outage(db):
     with pytest.raises(Unavailable) as caught:
-        async with pg.connect(reader_password=Secret("not-the-password")).reading():
+        async with db.connect(reader_password=Secret("not-the-password")).reading():
             pass
-    assert "password authentication failed" in caught.value.message
+    assert ("Access denied" if db.is_mysql else "password authentication failed") in caught.value.message
 
 
 async def test_a_missing_file_is_not_created(lite):

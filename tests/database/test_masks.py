@@ -10,6 +10,7 @@ from adapters._database.settings import Settings
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
 from tests.connectors import call, connected, connector_home
+from tests.database.conftest import on_all_databases
 from tests.database.test_reads import query, refusal, schema
 from tests.database.wrapping import change, doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
 from tests.database.writing import Writer, dump
@@ -33,6 +34,7 @@ def client_of(desk, db):
     return db.clients[-1]
 
 
+@on_all_databases
 async def test_pseudonyms_join_and_group_and_no_query_reveals_a_value(db, desk):
     db.sql(SHOP)
     notes = (await wrapped(desk, db, "--mask", "email"))["notes"]
@@ -40,7 +42,7 @@ async def test_pseudonyms_join_and_group_and_no_query_reveals_a_value(db, desk):
     assert "customer.phone" in personal
     assert "email" not in personal
     client = client_of(desk, db)
-    qualified = "main.customer" if db.is_sqlite else "public.customer"
+    qualified = f"{db.schema}.customer"
     result = await query(client, f"SELECT customer.* FROM {qualified} ORDER BY id; -- all")
     assert "customer.email" in result["note"]
     (_, _, pseudonym, _), bob = result["rows"]
@@ -56,7 +58,10 @@ async def test_pseudonyms_join_and_group_and_no_query_reveals_a_value(db, desk):
         f"WITH customer AS (SELECT email FROM {qualified} WHERE id = 1) SELECT 1 FROM signup WHERE email = ''": [],
     }.items():
         assert (await query(client, sql))["rows"] == rows, sql
-    assert (await query(client, f"EXPLAIN {joined}"))["rows"]
+    if db.is_mysql:
+        assert "masked column" in (await refusal(client, f"EXPLAIN {joined}")).message
+    else:
+        assert (await query(client, f"EXPLAIN {joined}"))["rows"]
     assert "note" not in await query(client, "SELECT name FROM customer")
     assert (await schema(client, "customer"))["tables"][0]["masked"] == ["email"]
     for sql in (
@@ -68,17 +73,20 @@ async def test_pseudonyms_join_and_group_and_no_query_reveals_a_value(db, desk):
         assert "real.example" not in (await refusal(client, sql)).message, sql
     if not db.is_sqlite:
         assert rows_as(desk, db, "reader", "SELECT email FROM customer") == "denied"
-        db.sql("ALTER TABLE signup ALTER email TYPE varchar(99); ALTER TABLE customer DROP phone")
+        retyped = "MODIFY email" if db.is_mysql else "ALTER email TYPE"
+        db.sql(f"ALTER TABLE signup {retyped} varchar(99); ALTER TABLE customer DROP phone")
+        assert (await query(client, joined))["rows"] == [[pseudonym, "2"]]
     await wrapped(desk, db)
     assert (await query(client_of(desk, db), joined))["rows"] == [[pseudonym, "2"]]
 
 
+@on_all_databases
 async def test_doctor_notices_a_renamed_masked_column_and_unwrap_removes_the_masks(db, desk):
     db.sql(SHOP)
     assert "customer.email" in (await wrap(desk, db, "--mask", "customer.emial")).document["error"]["fix"]
     await wrapped(desk, db, "--mask", "signup.email")
     assert await doctors_warnings(desk) == {}
-    db.sql("ALTER TABLE signup RENAME email TO address")
+    db.sql("ALTER TABLE signup RENAME COLUMN email TO address")
     await refusal(client_of(desk, db), "SELECT address FROM signup")
     assert "signup.email" in (await doctors_warnings(desk))["left_out_missing"]
     await wrapped(desk, db, "--mask", "signup.address", "--mask", "customer.phone")
@@ -93,6 +101,7 @@ async def test_doctor_notices_a_renamed_masked_column_and_unwrap_removes_the_mas
     assert traces(db) == []
 
 
+@on_all_databases
 async def test_the_approver_sees_the_values_and_the_agent_never_does(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db, "--mask", "email")
@@ -124,6 +133,7 @@ async def test_the_approver_sees_the_values_and_the_agent_never_does(db, desk):
     assert "real.example" not in str(told)
 
 
+@on_all_databases
 async def test_a_write_can_neither_test_nor_copy_a_masked_value(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db, "--mask", "email")

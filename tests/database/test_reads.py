@@ -10,13 +10,23 @@ from adapters._database.reads.query import Query, run_query
 from adapters._database.reads.results import RESULT_BYTES_MAX
 from adapters._database.reads.schema import SchemaQuery, read_schema
 from execution.api.model import Rejected
+from tests.database.conftest import on_all_databases
+from tests.sampling import sampled
 
 USERS = """
 CREATE TABLE users (id integer PRIMARY KEY, name text NOT NULL, pin text);
 INSERT INTO users VALUES (1, '100% Ann', 'hidden-value');
 """
-PIN = ["main.users.pin", "public.users.pin"]
 COUNTING = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n {}) "
+
+
+def endless(db):
+    """Return the start of a query with a table `n` that is too long to read. MySQL limits a recursion's depth."""
+    if db.is_mysql:
+        copies = ", ".join(f"k AS k{number}" for number in range(5))
+        counted = "k(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM k WHERE i < 900)"
+        return f"WITH RECURSIVE {counted}, n AS (SELECT k0.i FROM {copies}) "
+    return COUNTING.format("")
 
 
 async def query(client, sql):
@@ -33,6 +43,7 @@ async def refusal(client, sql):
     return caught.value
 
 
+@on_all_databases
 async def test_queries_are_sent_as_people_write_them(db):
     db.sql(USERS)
     client = db.connect()
@@ -47,6 +58,7 @@ async def test_queries_are_sent_as_people_write_them(db):
     assert ordered["rows"] == [[str(number)] for number in range(300, 0, -1)]
 
 
+@on_all_databases
 async def test_a_read_cannot_write(db, tmp_path):
     db.sql(USERS)
     client = db.connect()
@@ -77,14 +89,16 @@ async def test_a_function_with_its_owners_rights_cannot_write_in_a_read(pg):
     assert pg.sql("SELECT count(*) FROM users") == [(1,)]
 
 
+@on_all_databases
 async def test_left_out_columns_cannot_be_read_or_compared(db):
     db.sql(USERS)
-    client = db.connect(leave_out=PIN)
+    client = db.connect(leave_out=[f"{db.schema}.users.pin"])
+    users = "`users`" if db.is_mysql else '"users"'
     for sql in (
         "SELECT * FROM users",
         "SELECT id FROM users WHERE PIN LIKE 'h%'",
-        "SELECT pin FROM (SELECT '' AS pin) AS a FULL JOIN users USING (pin)",
-        "SELECT id FROM \"users\" NATURAL JOIN (SELECT 'hidden-value' AS pin) AS a",
+        f"SELECT pin FROM (SELECT '' AS pin) AS a {'RIGHT' if db.is_mysql else 'FULL'} JOIN users USING (pin)",
+        f"SELECT id FROM {users} NATURAL JOIN (SELECT 'hidden-value' AS pin) AS a",
     ):
         error = await refusal(client, sql)
         assert error.code == "permission_denied", sql
@@ -92,6 +106,7 @@ async def test_left_out_columns_cannot_be_read_or_compared(db):
     assert (await query(client, "SELECT a.name FROM users a JOIN users b USING (id)"))["rows"] == [["100% Ann"]]
 
 
+@on_all_databases
 async def test_bad_sql_gets_the_databases_message(db):
     db.sql(USERS)
     error = await refusal(db.connect(), "SELECT nmae FROM users")
@@ -124,9 +139,10 @@ async def test_sqlite_values_are_exact(lite):
     assert result["rows"] == [["9007199254740993", "0.30000000000000004", "X'00FF'", "X'E9'", "0.10", "9e999"]]
 
 
+@on_all_databases
 async def test_a_long_result_is_cut_and_says_so(db):
     client = db.connect()
-    many = await query(client, COUNTING.format("WHERE i < 500000") + "SELECT i FROM n")
+    many = await query(client, endless(db) + "SELECT i FROM n")
     assert len(many["rows"]) == 1000
     assert "first 1000 rows" in many["truncated"]
     assert "truncated" not in await query(client, COUNTING.format("WHERE i < 1000") + "SELECT i FROM n")
@@ -134,16 +150,17 @@ async def test_a_long_result_is_cut_and_says_so(db):
     wide = await query(client, f"SELECT {text.format(1_000_000)}, {text.format(20_000)}")
     assert all(value.endswith("🙂[cut]") for value in wide["rows"][0])
     assert "incomplete" in wide["truncated"]
-    heavy = await query(client, COUNTING.format("") + f"SELECT {text.format(500)} FROM n")
+    heavy = await query(client, endless(db) + f"SELECT {text.format(500)} FROM n")
     assert "first" in heavy["truncated"]
     for result in (wide, heavy):
         assert len(json.dumps(result, ensure_ascii=False).encode()) < RESULT_BYTES_MAX + 1000
 
 
+@on_all_databases
 async def test_an_endless_query_is_stopped(db):
     client = db.connect(read_timeout_s=0.3)
-    assert (await refusal(client, COUNTING.format("") + "SELECT count(*) FROM n")).code == "timeout"
-    if not db.is_sqlite:
+    assert (await refusal(client, endless(db) + "SELECT sum(i) FROM n")).code == "timeout"
+    if db.is_postgresql:
         lifted = "SELECT set_config('statement_timeout', '0', false), pg_sleep(600)"
         assert (await refusal(client, lifted)).code == "timeout"
         assert running_queries(db) == 0
@@ -190,7 +207,7 @@ async def test_the_postgresql_schema_has_keys_and_comments(pg):
         COMMENT ON TABLE users IS 'People'; COMMENT ON COLUMN users.name IS 'As printed';
         CREATE TABLE audit (id int)"""
     )
-    ticket, users = (await schema(pg.connect(leave_out=[*PIN, "public.audit"])))["tables"]
+    ticket, users = (await schema(pg.connect(leave_out=["public.users.pin", "public.audit"])))["tables"]
     assert users == {
         "name": "users",
         "comment": "People",
@@ -207,14 +224,17 @@ async def test_the_postgresql_schema_has_keys_and_comments(pg):
 
 async def test_the_sqlite_schema_has_keys_and_comments(lite):
     lite.sql(USERS + "CREATE TABLE ticket (owner int REFERENCES users /* who asked */); CREATE TABLE audit (id)")
-    ticket, users = (await schema(lite.connect(leave_out=[*PIN, "main.audit"])))["tables"]
+    ticket, users = (await schema(lite.connect(leave_out=["main.users.pin", "main.audit"])))["tables"]
     assert "REFERENCES users /* who asked */" in ticket["definition"]
     assert users["left_out"] == ["pin"]
 
 
+@on_all_databases
 async def test_a_schema_of_a_thousand_tables_is_named_and_can_be_filtered(db):
-    db.sql("BEGIN;" + "".join(f"CREATE TABLE t{number} (id integer);" for number in range(1000)) + "COMMIT")
+    count = sampled(120, full=1000) if db.is_mysql else 1000
+    numbers = [7, 99, *range(1002 - count, 1000)] if count < 1000 else range(1000)
+    db.sql("BEGIN;" + "".join(f"CREATE TABLE t{number} (id integer);" for number in numbers) + "COMMIT")
     client = db.connect()
-    assert len((await schema(client))["table_names"]) == 1000
+    assert len((await schema(client))["table_names"]) == count
     assert [table["name"] for table in (await schema(client, "T7, t99*"))["tables"]][:3] == ["t7", "t99", "t990"]
     assert "No table matches" in (await schema(client, "orders"))["note"]

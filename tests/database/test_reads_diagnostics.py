@@ -1,7 +1,8 @@
 """The forms of a read, EXPLAIN and SHOW, and what a read says about row security."""
 
 from tests.connectors import connected, connector_home
-from tests.database.test_reads import PIN, USERS, query, refusal
+from tests.database.conftest import on_all_databases
+from tests.database.test_reads import USERS, query, refusal
 from tests.database.wrapping import wrapped
 
 
@@ -18,15 +19,21 @@ async def test_a_read_takes_its_arguments_with_or_without_the_wrapper(lite, tmp_
             assert "invalid_argument" in str(await agent.send("query_shop_sql", given))
 
 
+@on_all_databases
 async def test_explain_gives_the_plan_of_any_statement_and_writes_nothing(db):
     db.sql(USERS)
-    client = db.connect(leave_out=PIN)
+    client = db.connect(leave_out=[f"{db.schema}.users.pin"])
+    with_query = "EXPLAIN WITH one AS (SELECT 1) DELETE FROM users WHERE id IN (SELECT * FROM one)"
+    own_forms = {
+        "postgresql": [with_query, "EXPLAIN (FORMAT JSON) (SELECT id FROM users)"],
+        "sqlite": [with_query, "EXPLAIN QUERY PLAN SELECT name FROM users"],
+        "mysql": ["EXPLAIN FORMAT=JSON SELECT id FROM users", "EXPLAIN ANALYZE SELECT name FROM users"],
+    }
     for sql in (
         "EXPLAIN SELECT name FROM users WHERE id = 1;",
         "-- why slow?\nexplain /* this */ UPDATE users SET name = 'x' WHERE id = 1",
-        "EXPLAIN WITH one AS (SELECT 1) DELETE FROM users WHERE id IN (SELECT * FROM one)",
         "EXPLAIN INSERT INTO users (id, name) SELECT id + 1, name FROM users",
-        "EXPLAIN QUERY PLAN SELECT name FROM users" if db.is_sqlite else "EXPLAIN (FORMAT JSON) (SELECT id FROM users)",
+        *own_forms[client.settings.kind],
     ):
         assert "users" in str((await query(client, sql))["rows"]), sql
     for sql in (
@@ -46,7 +53,7 @@ async def test_explain_gives_the_plan_of_any_statement_and_writes_nothing(db):
     ):
         assert "hidden-value" not in (await refusal(client, sql)).message, sql
     assert db.sql("SELECT id, name FROM users") == [(1, "100% Ann")]
-    if not db.is_sqlite:
+    if db.is_postgresql:
         assert "actual" in str(await query(client, "EXPLAIN (ANALYZE, BUFFERS) SELECT name FROM users"))
 
 

@@ -1,16 +1,12 @@
 """What stays out by default: columns that look secret, their copies, and those that appear after setup."""
 
-import sqlite3
-from contextlib import closing
-
-import psycopg
 import pytest
 
-from adapters._database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
 from adapters._database.privacy.secret_names import looks_secret
-from adapters._database.setup.leave_out import with_leave_out
-from adapters._database.sqlite.setup.survey import sqlite_data_flow, sqlite_relations
+from tests.connectors import connector_home
+from tests.database.conftest import on_all_databases
 from tests.database.test_reads import query, refusal
+from tests.database.wrapping import wrapped
 from tests.database.writing import Writer
 
 SECRET = """
@@ -41,18 +37,13 @@ def test_the_id_of_a_login_session_is_secret_unless_it_has_a_token():
     assert not looks_secret("id", "sessions", {"id": "text", "speaker": "text"})
 
 
-def left_out(db, *names):
-    settings = db.settings()
-    if db.is_sqlite:
-        with closing(sqlite3.connect(db.path)) as file:
-            settings = with_leave_out(settings, sqlite_relations(file), names, (), (), sqlite_data_flow(file))
-    else:
-        with psycopg.connect(db.owner_url) as owner:
-            settings = with_leave_out(settings, postgresql_relations(owner), names, (), (), postgresql_data_flow(owner))
-    return {entry.partition(".")[2] for entry in settings.leave_out}
+async def left_out(db, home, name):
+    done = await wrapped(connector_home(home), db, "--leave-out", name)
+    return {entry.partition(".")[2] for entry in done["leave_out"]}
 
 
-async def test_copies_of_a_left_out_column_are_left_out(db):
+@on_all_databases
+async def test_copies_of_a_left_out_column_are_left_out(db, tmp_path):
     db.sql(
         """
         CREATE TABLE staff (id integer PRIMARY KEY, name text, password_hash text, ssn text UNIQUE,
@@ -71,6 +62,14 @@ async def test_copies_of_a_left_out_column_are_left_out(db):
             CREATE TRIGGER b AFTER UPDATE ON staff WHEN NEW.ssn <> OLD.ssn BEGIN
               INSERT INTO feed VALUES (NEW.name); END"""
         )
+    elif db.is_mysql:
+        db.sql(
+            """
+            CREATE TRIGGER a AFTER UPDATE ON staff FOR EACH ROW
+              INSERT INTO `journal` (id, action, saved) VALUES (NEW.id, 'U', json_array(OLD.`password_hash`));
+            CREATE TRIGGER b AFTER UPDATE ON staff FOR EACH ROW
+              IF NEW.ssn <> OLD.ssn THEN INSERT INTO feed VALUES (NEW.name); END IF"""
+        )
     else:
         db.sql(
             """
@@ -83,36 +82,41 @@ async def test_copies_of_a_left_out_column_are_left_out(db):
         )
     chosen = {"staff.password_hash", "staff.ssn"}
     copies = {"staff.last_digits", "payslip.person", "staff_history.ssn", "versions.object", "journal.saved"}
-    assert left_out(db, "staff.ssn") == chosen | copies
+    assert await left_out(db, tmp_path / "home", "staff.ssn") == chosen | copies
 
 
+@on_all_databases
 async def test_a_secret_column_that_appears_or_is_renamed_after_setup_is_not_read(db):
     db.sql(
         """
-        CREATE TABLE orders (id integer PRIMARY KEY, note text); CREATE TABLE lines (id integer, api_key text);
+        CREATE TABLE orders (id integer PRIMARY KEY, note text); CREATE TABLE items (id integer, api_key text);
         CREATE VIEW notes AS SELECT note AS remark FROM orders; CREATE VIEW ids AS SELECT id FROM orders;
-        INSERT INTO orders VALUES (1, 'hidden-value'); INSERT INTO lines VALUES (1, 'included')"""
+        INSERT INTO orders VALUES (1, 'hidden-value'); INSERT INTO items VALUES (1, 'included')"""
     )
-    if not db.is_sqlite:
+    if db.is_postgresql:
         db.sql("CREATE VIEW whole AS SELECT to_jsonb(o) FROM orders o")
-    client = db.connect(include=["main.lines.api_key", "public.lines.api_key"])
+    client = db.connect(include=[f"{db.schema}.items.api_key"])
     assert (await query(client, "SELECT * FROM notes"))["rows"] == [["hidden-value"]]
-    db.sql("ALTER TABLE orders RENAME note TO api_key; ALTER TABLE orders ADD token_count integer")
+    db.sql("ALTER TABLE orders RENAME COLUMN note TO api_key; ALTER TABLE orders ADD token_count integer")
     db.sql("ALTER TABLE orders ADD password text DEFAULT 'hidden-value'")
     refused = [
         "SELECT password FROM orders",
         "SELECT * FROM orders",
-        "SELECT * FROM notes",
-        "SELECT count(*) FROM orders o JOIN lines ON o.api_key LIKE 'h%'",
+        "SELECT * FROM (SELECT 1) AS one, orders",
+        "SELECT count(*) FROM orders o JOIN items ON o.api_key LIKE 'h%'",
         "SELECT max(o.api_key) FROM orders o",
-        "SELECT 1 FROM orders JOIN lines USING (api_key)",
-        "SELECT id FROM lines UNION ALL SELECT length(password) FROM orders",
+        "SELECT 1 FROM orders JOIN items USING (api_key)",
+        "SELECT id FROM items UNION ALL SELECT length(password) FROM orders",
         "EXPLAIN SELECT id FROM orders WHERE password = 'a'",
     ]
-    if not db.is_sqlite:
+    if db.is_mysql:  # a view does not follow a renamed column
+        assert "invalid" in (await refusal(client, "SELECT * FROM notes")).message
+    else:
+        refused.append("SELECT * FROM notes")
+    if db.is_postgresql:
         refused += [
             "SELECT o FROM orders o",
-            "SELECT o.to_jsonb FROM orders o, lines",
+            "SELECT o.to_jsonb FROM orders o, items",
             "TABLE whole",
             "SELECT b FROM orders AS o (a, b)",
             "SELECT table_to_xml('orders', true, true, '')",
@@ -122,29 +126,32 @@ async def test_a_secret_column_that_appears_or_is_renamed_after_setup_is_not_rea
     for sql in refused:
         error = await refusal(client, sql)
         assert (error.code, "remit wrap" in error.message) == ("left_out", True), sql
+    joined = "SELECT o.id, l.api_key FROM orders o JOIN items l ON l.id = o.id"  # MySQL is screened by names alone
     for sql in (
         "SELECT id, token_count FROM orders WHERE (id = 1)",
         "SELECT count(*) FROM orders GROUP BY id",
-        "SELECT o.id, l.api_key FROM orders o JOIN lines l ON l.id = o.id",
+        "SELECT id, api_key FROM items" if db.is_mysql else joined,
         "SELECT * FROM ids",
     ):
         assert (await query(client, sql))["rows"][0][0] == "1", sql
 
 
+@on_all_databases
 async def test_a_left_out_column_stays_out_under_a_harmless_name(db):
     db.sql("CREATE TABLE users (id integer, ssn text); CREATE TABLE orders (id integer)")
-    client = db.connect(leave_out=["main.users.ssn", "public.users.ssn"])
+    client = db.connect(leave_out=[f"{db.schema}.users.ssn"])
     db.sql("ALTER TABLE users RENAME TO people")
     await refusal(client, "SELECT ssn FROM people")
-    db.sql("ALTER TABLE people RENAME TO users; ALTER TABLE users RENAME ssn TO number")
+    db.sql("ALTER TABLE people RENAME TO users; ALTER TABLE users RENAME COLUMN ssn TO number")
     await refusal(client, "SELECT number FROM users")
     assert (await query(client, "SELECT id FROM orders"))["rows"] == []
 
 
+@on_all_databases
 async def test_a_write_neither_uses_nor_shows_a_secret_column_that_setup_has_not_seen(db):
     shop = Writer(db, "CREATE TABLE orders (id integer PRIMARY KEY, note text); INSERT INTO orders VALUES (1, 'a')")
     db.sql("ALTER TABLE orders ADD api_key text DEFAULT 'hidden-value'")
-    for sql in ("UPDATE orders SET note = api_key", "DELETE FROM orders WHERE CAST(api_key AS integer) = 0"):
+    for sql in ("UPDATE orders SET note = api_key", "DELETE FROM orders WHERE CAST(api_key AS decimal) = 0"):
         error = await shop.refused(shop.propose(sql))
         assert (error.code, "hidden-value" in error.message) == ("left_out", False)
     for sql in ("DELETE FROM orders", "INSERT INTO orders (id) VALUES (2)"):

@@ -16,6 +16,7 @@ from server._isolated import checks
 from server.configuration.loader import ConfigError, load_config
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, verifier
+from tests.database.conftest import on_all_databases, on_servers
 from tests.database.wrapping import parameters_of, rows_as, section, target, traces, unwrap, wrap, wrapped
 from tests.integration.wrapped.conftest import WrapDesk
 
@@ -32,6 +33,7 @@ def desk(tmp_path):
     return connector_home(tmp_path / "home")
 
 
+@on_all_databases
 async def test_agents_read_without_approval_after_one_command(db, tmp_path):
     db.sql(SHOP)
     desk = WrapDesk(tmp_path / "new")
@@ -47,6 +49,7 @@ async def test_agents_read_without_approval_after_one_command(db, tmp_path):
     assert not any(b"p@ss" in content or b"p%40ss" in content for content in files)
 
 
+@on_all_databases
 async def test_reads_need_no_approval_and_doctor_finds_a_new_secret_column(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db)
@@ -120,19 +123,22 @@ async def test_a_trigger_can_write_to_a_left_out_table_that_agents_cannot_use(pg
     assert pg.sql("SELECT note FROM history.log") == [("Ann",)]
 
 
-async def test_running_it_again_adds_new_tables_and_keeps_the_choices(pg, desk):
-    pg.sql(SHOP)
-    await wrapped(desk, pg, "--leave-out", "audit", "--include", "users.password_hash")
+@on_servers
+async def test_running_it_again_adds_new_tables_and_keeps_the_choices(db, desk):
+    db.sql(SHOP)
+    await wrapped(desk, db, "--leave-out", "audit", "--include", "users.password_hash")
     before = section(desk)
-    pg.sql("CREATE TABLE keys (id int, secret text); ALTER TABLE users ADD city text")
+    db.sql("CREATE TABLE vault (id int, secret text); ALTER TABLE users ADD city text")
     (desk.home / "secrets/shop.writer_password").unlink()
     assert "OWNER@" in (await desk.asks("wrap", "shop")).document["error"]["fix"]
-    await wrapped(desk, pg, "--leave-out", "users.ssn")
-    assert section(desk) == before | {"leave_out": ["public.audit", "public.keys.secret", "public.users.ssn"]}
-    assert rows_as(desk, pg, "reader", "SELECT city, password_hash FROM users") == [(None, "hidden-value")]
-    assert rows_as(desk, pg, "writer", "SELECT id FROM keys") == []
-    for sql in ("SELECT secret FROM keys", "SELECT ssn FROM users", "TABLE audit"):
-        assert rows_as(desk, pg, "reader", sql) == "denied"
+    await wrapped(desk, db, "--leave-out", "users.ssn")
+    assert section(desk) == before | {
+        "leave_out": [f"{db.schema}.{name}" for name in ("audit", "users.ssn", "vault.secret")]
+    }
+    assert rows_as(desk, db, "reader", "SELECT city, password_hash FROM users") == [(None, "hidden-value")]
+    assert rows_as(desk, db, "writer", "SELECT id FROM vault") == []
+    for sql in ("SELECT secret FROM vault", "SELECT ssn FROM users", "SELECT * FROM audit"):
+        assert rows_as(desk, db, "reader", sql) == "denied"
 
 
 async def test_running_it_again_rotates_a_password_without_a_restart(pg, desk):
@@ -156,6 +162,7 @@ async def test_running_it_again_rotates_a_password_without_a_restart(pg, desk):
         psycopg.connect(pg.url, **old_login)
 
 
+@on_all_databases
 async def test_unwrap_prints_sql_that_removes_everything(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db)
@@ -229,14 +236,18 @@ async def test_setup_works_through_pgbouncer_with_pgpassword(pg, desk, monkeypat
             assert "'found'" in str(await agent.read("shop_sql", sql="SELECT a FROM t"))
 
 
-async def test_a_person_at_a_terminal_is_asked_for_the_owners_password(pg, desk, monkeypatch):
-    pg.sql(SHOP)
+@on_servers
+async def test_a_person_at_a_terminal_is_asked_for_the_owners_password(db, desk, monkeypatch):
+    db.sql(SHOP)
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "\n"))
     monkeypatch.setattr("getpass.getpass", lambda prompt: OWNER_PASSWORD)
-    assert (await desk.asks("wrap", "shop", "--database", f"{pg.url}&user={pg.owner}")).code == 0
-    assert rows_as(desk, pg, "reader", "SELECT name FROM users") == [("Ann",)]
+    assert (
+        await desk.asks("wrap", "shop", "--database", f"{db.url}{'?' if db.is_mysql else '&'}user={db.owner}")
+    ).code == 0
+    assert rows_as(desk, db, "reader", "SELECT name FROM users") == [("Ann",)]
 
 
+@on_all_databases
 async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
     db.sql(SHOP)
     error = (await wrap(desk, db, "--leave-out", "users.snn")).document["error"]
@@ -265,6 +276,7 @@ async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatc
     assert section(desk) is None
 
 
+@on_all_databases
 async def test_a_renamed_column_that_was_left_out_is_pointed_out(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db, "--leave-out", "users.ssn")
@@ -272,11 +284,15 @@ async def test_a_renamed_column_that_was_left_out_is_pointed_out(db, desk):
     assert any("No longer found" in note and "users.ssn" in note for note in (await wrapped(desk, db))["notes"])
 
 
-async def test_an_owner_who_cannot_create_logins_is_told_what_to_do(pg, desk):
-    pg.sql(SHOP)
-    pg.sql(f"ALTER ROLE {pg.owner} NOCREATEROLE", as_superuser=True)
-    assert "--print-sql" in (await wrap(desk, pg)).document["error"]["fix"]
-    assert traces(pg) == []
+@on_servers
+async def test_an_owner_who_cannot_create_logins_is_told_what_to_do(db, desk):
+    db.sql(SHOP)
+    if db.is_mysql:
+        db.sql(f"REVOKE CREATE USER ON *.* FROM {db.owner}")
+    else:
+        db.sql(f"ALTER ROLE {db.owner} NOCREATEROLE", as_superuser=True)
+    assert "--print-sql" in (await wrap(desk, db)).document["error"]["fix"]
+    assert traces(db) == []
 
 
 async def test_doctor_and_isolation_know_a_sqlite_file(lite, desk):

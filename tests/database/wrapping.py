@@ -4,10 +4,12 @@ import tomllib
 from urllib.parse import quote
 
 import psycopg
+import pymysql
 
 from adapters._database.postgresql.setup.url import connection_parameters
 from adapters._database.setup.url import parse_target
 from tests.database.beds import OWNER_PASSWORD
+from tests.testbeds.mysql_server import run_script
 
 
 def parameters_of(pasted):
@@ -17,7 +19,8 @@ def parameters_of(pasted):
 def target(db, url=None):
     if db.is_sqlite:
         return str(db.path)
-    return (url or db.url).replace("postgresql://", f"postgres://{db.owner}:{quote(OWNER_PASSWORD, safe='')}@")
+    login = f"{db.owner}:{quote(OWNER_PASSWORD, safe='')}"
+    return (url or db.url).replace("postgresql://", "postgres://").replace("://", f"://{login}@", 1)
 
 
 async def wrap(desk, db, *options, url=None, as_json=True):
@@ -34,10 +37,12 @@ def section(desk):
     return tomllib.loads(desk.settings.read_text()).get("intent", {}).get("shop")
 
 
-def rows_as(desk, pg, login, sql):
+def rows_as(desk, db, login, sql):
     """Connect without Remit, so that only the grants apply."""
     password = (desk.home / f"secrets/shop.{login}_password").read_text().strip()
-    with psycopg.connect(pg.url, user=section(desk)[login], password=password) as connection:
+    if db.is_mysql:
+        return _mysql_rows(db, section(desk)[login], password, sql)
+    with psycopg.connect(db.url, user=section(desk)[login], password=password) as connection:
         try:
             cursor = connection.execute(sql)
         except psycopg.errors.InsufficientPrivilege:
@@ -45,10 +50,23 @@ def rows_as(desk, pg, login, sql):
         return cursor.fetchall() if cursor.description else []
 
 
+def _mysql_rows(db, user, password, sql):
+    with db.server.connect(db.name, user=user, password=password) as connection:
+        try:
+            return run_script(connection, sql)
+        except pymysql.OperationalError as error:
+            if "command denied" not in str(error):
+                raise
+            return "denied"
+
+
 def traces(db):
     """Return what setup has left in the database. Other tests' logins have no rights in it."""
     if db.is_sqlite:
         return db.sql("SELECT name FROM sqlite_master WHERE name LIKE 'remit%'")
+    if db.is_mysql:
+        routines = db.sql("SELECT routine_name FROM information_schema.routines WHERE routine_schema = DATABASE()")
+        return db.sql("SHOW TABLES LIKE 'remit%'") + routines + sorted(db.wrapped_logins() - db.earlier_logins)
     return db.sql(
         "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'remit%' "
         "UNION SELECT rolname FROM pg_roles WHERE rolname LIKE 'remit_shop%' AND oid > current_user::regrole::oid"
@@ -75,5 +93,8 @@ async def unwrap(desk, db):
     """Run the SQL that `remit unwrap` prints, as the owner, and return it."""
     done = await desk.asks("unwrap", "shop", "--yes", as_json=False)
     script = "\n".join(line for line in done.stdout.splitlines() if line.endswith(";"))
-    db.sql(script)
+    if db.is_mysql:
+        assert _mysql_rows(db, db.owner, OWNER_PASSWORD, script) == []
+    else:
+        db.sql(script)
     return script

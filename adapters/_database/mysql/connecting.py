@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from contextlib import suppress
 from functools import cached_property
 from typing import Final
 
@@ -19,6 +20,14 @@ _CONNECT_TIMEOUT_S: Final = 10
 
 # The driver logs each of the server's warnings, and those quote the values of rows.
 logging.getLogger("asyncmy").setLevel(logging.ERROR)
+
+
+class _PromptlyClosed(ssl.SSLObject):
+    """Closes without waiting for the server's reply, which a busy server delays and the driver does not await."""
+
+    def unwrap(self) -> None:
+        with suppress(ssl.SSLWantReadError):
+            super().unwrap()
 
 
 class Server:
@@ -84,6 +93,7 @@ class Server:
     def _tls_context(self) -> ssl.SSLContext:
         address = self._address
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.sslobject_class = _PromptlyClosed
         context.check_hostname = address.tls == "VERIFY_IDENTITY"
         try:
             if address.ssl_ca:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from adapters._database.connection.session import Session
 from adapters._database.mysql.inventory import describe
 from adapters._database.mysql.names import database_name, masked_tables, masking_view, quoted
-from adapters._database.mysql.secret_columns import readable_types
+from adapters._database.mysql.readable_columns import readable_types, refuse_unchecked_joins
 from adapters._database.privacy.masks import MaskedQuery, Masks
 from adapters._database.statement.text import Fragment, fold, tokenize
 from remit import Rejected
@@ -33,10 +33,21 @@ class MysqlMasks(Masks):
                 masked += [f"{table}.{column}" for column in columns]
         if not shadows:
             return None
-        if text.at(0) != "with":
-            return MaskedQuery(f"WITH {', '.join(shadows)} {text.replacing(renamed)}", masked)
-        start = 2 if text.at(1) == "recursive" else 1
-        return MaskedQuery(f"{text[:start]} {', '.join(shadows)}, {text[start:].replacing(renamed)}", masked)
+        body = tokenize(text.replacing(renamed), "mysql")
+        replaced = [table for table in masked_tables(settings) if _is_shadowed(body, fold(table))]
+        await refuse_unchecked_joins(session, text, replaced)
+        if body.at(0) != "with":
+            return MaskedQuery(f"WITH {', '.join(shadows)} {body}", masked)
+        start = 2 if body.at(1) == "recursive" else 1
+        return MaskedQuery(f"{body[:start]} {', '.join(shadows)}, {body[start:]}", masked)
+
+
+def _is_shadowed(text: Fragment, name: str) -> bool:
+    """Return whether each use of a table's name refers to the WITH query that has its pseudonyms."""
+    uses = [index for index, token in enumerate(text.tokens) if token.text.lower() == name.lower()]
+    is_plain = all(text.tokens[index].text == name and text.at(index - 1) != "." for index in uses)
+    has_inner_with = "with" in text[1:].words  # on MariaDB, that does not see the outer WITH queries
+    return is_plain and name in text.names and not has_inner_with and not _defines(text, name)
 
 
 def _defines(text: Fragment, name: str) -> bool:

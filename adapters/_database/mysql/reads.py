@@ -14,6 +14,7 @@ from typing import Final
 
 from adapters._database.connection.session import Row, Session
 from adapters._database.mysql.errors import error_number
+from adapters._database.mysql.readable_columns import keywords_of
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.text import normalized
 from adapters._database.privacy.screening import require_screened
@@ -24,9 +25,11 @@ from adapters._database.statement.text import Fragment, tokenize
 from remit import Rejected
 
 _QUERY_STARTS: Final = ("select", "with", "values", "table", "(")
-_LOCKS: Final = (("for", "update"), ("for", "share"), ("lock", "in"))
+_LOCK: Final = re.compile(r"for (update|share)\b|lock in share mode")
+_INTO: Final = re.compile(r"(?<![a-z_])n?into\b")  # \N is a literal too
 _EXPLAIN: Final = re.compile(
-    r"\s*(?:(?:explain|desc|describe)\b\s*|(?=analyze\b))(?P<analyze>analyze\b\s*)?(?P<format>format\s*=\s*\w+\s*)?",
+    r"\s*(?:(?:explain|desc|describe)\b\s*|(?=analyze\b(?!\s+table\b)))"
+    r"(?P<analyze>analyze\b\s*)?(?P<format>format\s*=\s*\w+\s*)?",
     re.I,
 )
 _DESCRIBE: Final = re.compile(r'\s*(?:explain|desc|describe)\s+(?P<table>(?:[\w$.]|`[^`]*`|"[^"]*")+)[\s;]*', re.I)
@@ -94,6 +97,8 @@ class MysqlReader(Reader):
             raise Rejected("invalid_sql", "The statement is not a query.")
         if explain and explain.runs_statement and session.is_mariadb:
             explain = replace(explain, prefix=explain.prefix.removeprefix("EXPLAIN "))
+        if explain is None:  # lets the server stop sorting and sending early
+            await session.run(f"SET sql_select_limit = {self.settings.read_rows_max + 1}")
         try:
             result = await self._result(session, explain.of(sql) if explain else sql, is_screened=is_masked)
         except Rejected as error:
@@ -116,15 +121,14 @@ class MysqlReader(Reader):
 
 
 def _refuse_locks_and_output(text: Fragment) -> None:
-    if any((text.at(index), text.at(index + 1)) in _LOCKS for index in range(len(text))):
+    if _LOCK.search(keywords_of(text)):
         raise Rejected("read_only", "A read cannot lock rows.")
-    if "into" in text.words:
+    if _INTO.search(keywords_of(text)):
         raise Rejected("read_only", "A read cannot use INTO.")
 
 
 async def _rows(session: MysqlSession, sql: str) -> AsyncGenerator[Row, None]:
-    """Yield the column names and then the rows. The session's limit lets the server stop sorting and sending early."""
-    await session.run(f"SET sql_select_limit = {session.settings.read_rows_max + 1}")
+    """Yield the column names and then the rows."""
     with session.translating(sql):
         async with aclosing(session.columns_and_rows(sql)) as rows:
             async for row in rows:

@@ -10,7 +10,7 @@ from adapters._database.connection.client import Database
 from adapters._database.mysql.catalog import MysqlCatalog
 from adapters._database.mysql.inventory import Inventory
 from adapters._database.mysql.names import database_name
-from adapters._database.mysql.secret_columns import readable_types
+from adapters._database.mysql.readable_columns import readable_types
 from adapters._database.mysql.setup.connection import queries_in
 from adapters._database.mysql.setup.grants import reader_rights
 from adapters._database.mysql.setup.survey import engine_warnings
