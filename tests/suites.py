@@ -12,6 +12,7 @@ SLOW = (
     "tests/conformance/test_repository_faults.py",
     "tests/conformance/test_sandbox_process.py",
     "tests/crash/",
+    "tests/database/test_daily_words.py",
     "tests/e2e/",
     "tests/editorial/",
     "tests/evals/",

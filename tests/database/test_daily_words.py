@@ -1,5 +1,6 @@
 """What people and agents are told about a database change, from its preview to its undo."""
 
+import json
 from contextlib import asynccontextmanager
 from unittest.mock import Mock, patch
 
@@ -7,7 +8,7 @@ import pytest
 
 from tests.connectors import call, connected
 from tests.database.wrapping import change, wrapped
-from tests.database.writing import SHOP
+from tests.database.writing import SHOP, dump, numbers
 from tests.integration.wrapped.conftest import WrapDesk
 
 NOTE = change("UPDATE customer SET note = 'new' WHERE id = 1")
@@ -60,3 +61,66 @@ async def test_the_terminal_says_when_a_summary_is_stale_or_could_not_be_checked
             lite.sql("UPDATE customer SET note = 'theirs'")
             assert "out of date" in await printed(shop, *words)
     assert "could not check" in await printed(shop, "approve", command_id, "--show")
+
+
+async def test_a_preview_has_the_rows_or_the_refusal_but_nothing_that_reads_hide(db, tmp_path):
+    db.sql("CREATE TABLE member (id integer PRIMARY KEY, cents integer, email text, password_hash text)")
+    db.sql("INSERT INTO member VALUES " + ", ".join(f"({n}, {n}00, 'private', 'private')" for n in range(1, 31)))
+    desk, file = WrapDesk(tmp_path / "home"), tmp_path / "arguments.json"
+    await wrapped(desk, db, "--mask", "email")
+    before = dump(db)
+    rise = change("UPDATE member SET cents = CASE WHEN id = 17 THEN 1 ELSE cents + 5 END", 30)
+    file.write_text(json.dumps({"arguments": rise}))
+    async with running(desk) as agent:
+        found = await agent.propose("shop_sql", rise, preview=True)
+        assert (found["accepted"], "30 rows edited" in found["say_to_user"]) == (False, True)
+        first = found["untrusted"]["first_changes"][0]
+        assert (first["name"], first["before"], first["after"]) == ("member 17", {"cents": 1700}, {"cents": 1})
+        shown = await printed(desk, "preview", "propose", "shop.sql", str(file))
+        assert ("rises by 5 in 29 rows" in shown, "cents: 1700 → 1" in shown) == (True, True)
+        for sql in ("DELETE FROM member", "UPDATE member SET email = NULL"):
+            hidden = await agent.propose("shop_sql", change(sql, 30), preview=True)
+            assert (len(hidden["untrusted"]["first_changes"]), "private" in str(hidden)) == (10, False)
+        refused = await agent.propose("shop_sql", change("DELETE FROM member"), preview=True)
+        assert "30" in refused["untrusted"]["message"]
+        assert ((await desk.asks("ls")).document["commands"], dump(db)) == ([], before)
+        assert (await agent.propose("shop_sql", change("DELETE FROM member")))["error_code"] == refused["refused_with"]
+    assert "remit up" in await printed(desk, "preview", "propose", "shop.sql", str(file))
+    async with connected(desk, "--no-reads") as agent:
+        blind = await agent.propose("shop_sql", rise, preview=True)
+        assert ("untrusted" in blind, "not checked" in blind["say_to_user"]) == (False, True)
+
+
+async def test_the_agent_is_told_which_trigger_may_change_more(shop, lite):
+    lite.sql("CREATE TRIGGER stamp AFTER UPDATE ON customer BEGIN UPDATE ticket SET subject = 'x'; END")
+    async with connected(shop) as agent:
+        for preview in (True, False):
+            assert "trigger stamp" in (await agent.propose("shop_sql", NOTE, preview=preview))["say_to_user"]
+        other = change("UPDATE customer SET note = 'x' WHERE id = 2")
+        assert "trigger stamp" in (await agent.plan(call("shop_sql", **other)))["say_to_user"]
+
+
+async def test_history_finds_new_rows_by_the_keys_that_the_database_gave_them(shop, lite):
+    lite.sql(
+        "CREATE TABLE memo (id INTEGER PRIMARY KEY, n integer);"
+        "CREATE TABLE slip (id text PRIMARY KEY NOT NULL DEFAULT (hex(randomblob(16))), n integer)"
+    )
+
+    async def history(name):
+        return (await shop.asks("history", *name.split())).document["changes"]
+
+    async with connected(shop) as agent:
+        one = await agent.run("shop_sql", change("INSERT INTO memo (n) VALUES (77)"))
+        for table in ("memo", "slip"):
+            many = await agent.run("shop_sql", change(f"{numbers(300)} INSERT INTO {table} (n) SELECT i FROM n", 300))
+            assert (many["state"], "new_keys" in str(many)) == ("SUCCESS", False)
+    (found,) = await history("memo 1")
+    assert (found["command_id"], "+n: 77" in found["objects"][0]["lines"]) == (one["command_id"], True)
+    assert [each["objects"][0]["name"] for each in await history("memo 301")] == ["row memo 301"]
+    assert (await history("memo 302"), (await history("memo"))[0]["note"]) == ([], "And 297 more.")
+    (first,), *_, (last,) = lite.sql("SELECT id FROM slip ORDER BY n")
+    assert (await history(f"slip {first}"))[0]["objects"][0]["name"] == f"row slip {first}"
+    assert "may have changed" in (await history(f"slip {last}"))[0]["note"]
+    assert (await shop.asks("artifact", "erase", many["command_id"], "--reason", "asked", "--yes")).code == 0
+    assert await history(f"slip {first}") == []
+    assert first.encode() not in b"".join(file.read_bytes() for file in shop.home.glob("remit.db*"))

@@ -203,7 +203,9 @@ async def test_a_parent_and_a_child_with_generated_values_are_shown(db):
     )
     assert "rows are unknown" in unknown.preview.warning
     assert unknown.irreversible
-    assert (await unknown.apply()).result.data == {"inserted": 1, "updated": 0, "deleted": 1}
+    data = dict((await unknown.apply()).result.data)
+    assert list(data.pop("remit_new_keys")) == ["invoice"]
+    assert data == {"inserted": 1, "updated": 0, "deleted": 1}
 
 
 async def test_cascades_of_every_kind_are_shown_and_restored(db):

@@ -29,6 +29,7 @@ TRANSACTION_S_MAX: Final = 120.0
 _DELETIONS_ARE_CHECKED: Final = (
     "If triggers delete rows that an undo would not bring back, Remit rolls the change back and you are asked again."
 )
+_TRIGGERS_NAMED_MAX: Final = 2
 _PAST: Final = {"insert": "inserted", "update": "changed", "delete": "deleted"}
 
 
@@ -138,6 +139,7 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
         for effect in found.effects
     )
+    listed = replace(listed, unlisted=_unlisted_triggers(found))
     return Preview(
         replace(listed, is_complete=is_complete, notes=tuple(dict.fromkeys([*notes, *listed.notes]))),
         state=found.state,
@@ -145,6 +147,14 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         warning=" ".join(dict.fromkeys(warnings)),
         is_provisional=not earlier.is_exact,
     )
+
+
+def _unlisted_triggers(found: Forecast) -> str:
+    """Name the first triggers, as the reason why more may change than is listed."""
+    names = [f"{each.kind} {each.name} on {table.label}" for each, table in found.triggers.items()]
+    if len(names) > _TRIGGERS_NAMED_MAX:
+        names[_TRIGGERS_NAMED_MAX:] = [f"{len(names) - _TRIGGERS_NAMED_MAX} more"]
+    return f"It also runs {display.joined(names)}." if names else ""
 
 
 def _part(effect: Effect, irreversible: dict[Table, str]) -> Part:

@@ -13,6 +13,7 @@ from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast
+from adapters._database.preview.masked_values import Unmasked
 from adapters._database.preview.prediction import Mode
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table
@@ -24,7 +25,7 @@ from adapters._database.statement.clauses import Action
 from adapters._database.undo import saved_rows
 from adapters._database.undo import transaction as undo
 from adapters._database.undo.rehearsal import NotUndoable, require_undoable
-from adapters._database.write import commit, repeats
+from adapters._database.write import commit, new_keys, repeats
 from adapters._database.write.verification import (
     CHANGED,
 )
@@ -78,6 +79,14 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
         return shown
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
     return replace(shown, state=shown.state + lost.state_suffix, warning=warning)
+
+
+async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
+    """Return the page's content for an agent, which is without the real values of masked columns."""
+    found = await forecast(call.client, call.args.statements, Overlay(), for_page=True)
+    async with call.client.reading_markers() as session:
+        found = await learned.with_findings(session, found)
+    return await describe(call.client, replace(found, unmasked=Unmasked(found.effects)), Overlay())
 
 
 def _lost_command_warning(lost: Record) -> str:
@@ -134,6 +143,7 @@ async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast
         document = await saved_rows.save(source, steps) | {"side_effects": encode(effects)}
         await require_undoable(observer, marker, document, listed, unlisted, effects)
     document |= {"output": _output(found, steps), "sets": repeats.digest(found)}
+    document["data"] = new_keys.result_data(found, listed)
     if effects:
         document["output"]["by_triggers"] = report.output(found.dialect, effects)
         document["notice"] = f"Triggers also {report.summary(effects)}."
@@ -198,6 +208,7 @@ SQL_WRITE: Final = Write(
     arguments=SqlWrite,
     title=lambda args, _: args.title,
     preview=_preview,
+    dry_run=_dry_run,
     save=markers.new_secret,
     apply=_apply,
     lookup=markers.lookup,
