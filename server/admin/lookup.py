@@ -16,16 +16,20 @@ if TYPE_CHECKING:
 
 async def find_status(at: Installation, command: str) -> CommandView:
     """Return a command's status by ID or idempotency key. Raises CommandFailed if not found."""
-    from server.admin._read_log import find_read
-
     by_id = command.startswith("cmd_")
     view = await (at.status.view(command) if by_id else at.status.by_key(at.tenant, command))
-    if view is None and await find_read(at, command):
+    if view is None and await _is_read(at, command):
         fix = f"Run `remit status {command}` to see it."
         raise CommandFailed("unknown_command", f"{command} is a read, which has no steps or events.", fix)
     if view is None:
         raise CommandFailed("unknown_command", f"Command {command} was not found.", WHICH_COMMAND)
     return view
+
+
+async def _is_read(at: Installation, command_id: str) -> bool:
+    from server.admin._read_log import find_read
+
+    return await find_read(at, command_id) is not None
 
 
 async def saga_of(at: Installation, command_id: str) -> SagaState:

@@ -124,6 +124,9 @@ people invite carla --approve
 people confirm ann CODE ben CODE
 people set ann --no-approve --system shop
 people rules all
+people ls
+people remove ann
+people self-approval staging
 sso setup https://id.example.org --client-id remit --use staff=shop
 sso setup --approve dba=shop --lapse-after 4h
 sso status
