@@ -304,6 +304,15 @@ async def test_a_value_that_only_the_writer_evaluates_cannot_use_a_left_out_colu
             assert (await refusal(writer, sql)).code == "left_out", sql
 
 
+async def test_unusual_names_and_mixed_collations_work_after_an_earlier_statement(my):
+    columns = "year int, 2fa date, a varchar(9) CHARACTER SET latin1 PRIMARY KEY, b text COLLATE utf8mb4_unicode_ci"
+    proposed = await Writer(my, f"CREATE TABLE t ({columns})").round_trip(
+        "INSERT INTO t VALUES (1, '2020-01-01', 'é', 'x')",
+        "UPDATE t SET year = 5, 2fa = 2fa + INTERVAL 1 YEAR, b = CONCAT(a, b) WHERE b = 'X'",
+    )
+    assert proposed.changes[1].after == {"year": 5, "2fa": "2021-01-01", "b": "éx"}
+
+
 async def test_a_new_secret_column_stops_only_the_statements_that_use_it(my):
     writer = Writer(my, TEAM)
     my.sql("ALTER TABLE Member ADD api_token varchar(20) DEFAULT 'HASH'")

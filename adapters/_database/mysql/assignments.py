@@ -46,6 +46,12 @@ def _converted(value: Fragment, column: Column) -> str:
     return f"({convert(f'({value})')})"
 
 
+def _is_type_or_unit(value: Fragment, index: int) -> bool:
+    """Whether a word is used as in `CAST(x AS date)` or `INTERVAL 1 year`, where it names no column."""
+    before = value.at(index - 1)
+    return before in (")", "as") or before.isdigit()
+
+
 def _uses(value: Fragment, table: str, names: Collection[str]) -> Iterator[tuple[Fragment, bool]]:
     """Yield each mention of these columns of the table, and whether it is in a subquery."""
     query_depth = None
@@ -55,6 +61,8 @@ def _uses(value: Fragment, table: str, names: Collection[str]) -> Iterator[tuple
         if query_depth is None and value.at(index) == "select":
             query_depth = token.depth
         if not token.is_name or token.text not in names or value.at(index + 1) in ("(", "."):
+            continue
+        if _is_type_or_unit(value, index):
             continue
         start = index
         while value.at(start - 1) == ".":

@@ -97,8 +97,14 @@ class MysqlDialect(Dialect):
 
 def _listed(columns: Sequence[Column], rows: Sequence[Sequence[Stored]], others: Sequence[str]) -> str:
     """Return a query of rows. The two servers write VALUES differently, and a long UNION exhausts their stack."""
-    fields = [f"c{index} LONGTEXT CHARACTER SET utf8mb4 PATH '$[{index}]'" for index in range(len(columns))]
-    items = [type_of(column).parsed(f"c{index}") for index, column in enumerate(columns)]
+    fields = []
+    items = []
+    for index, column in enumerate(columns):
+        # COLLATE in an expression would take precedence over the collations of other columns.
+        collation = column.collation or "utf8mb4_bin"
+        charset = collation.partition("_")[0]
+        fields.append(f"c{index} LONGTEXT CHARACTER SET {charset} COLLATE {collation} PATH '$[{index}]'")
+        items.append(f"c{index}" if column.collation else type_of(column).parsed(f"c{index}"))
     named = ", ".join(f"{item} AS column{index + 1}" for index, item in enumerate([*items, *others]))
     document = literal(json.dumps(list(rows), ensure_ascii=False))
     return (

@@ -38,6 +38,7 @@ class MysqlLexer(Lexer):
     """Reads normalized text. Names are folded, although the server may tell tables and aliases apart by case."""
 
     folds_quoted_names = True
+    allows_leading_digits = True
 
     def tokenizer(self) -> Tokenizer:
         return _Tokenizer("mysql")

@@ -26,6 +26,7 @@ class Lexer(Part):
 
     module = "text"
     folds_quoted_names: ClassVar[bool]
+    allows_leading_digits: ClassVar[bool] = False
 
     @abstractmethod
     def tokenizer(self) -> Tokenizer:
@@ -181,6 +182,8 @@ def tokenize(sql: str, kind: str) -> Fragment:
             tokens.append(Token("string", token.text, token.start, end, depth))
         elif word := _WORD.match(raw):
             tokens.append(Token("word", fold(word[0]), token.start, end, depth))
+        elif token.token_type is TokenType.VAR and lexer.allows_leading_digits:
+            tokens.append(Token("word", fold(raw), token.start, end, depth))
         elif token.token_type is not TokenType.HINT:
             tokens.append(Token("symbol", raw, token.start, end, depth))
         depth += max(_NESTING.get(raw, 0), 0)
