@@ -313,6 +313,16 @@ async def test_unusual_names_and_mixed_collations_work_after_an_earlier_statemen
     assert proposed.changes[1].after == {"year": 5, "2fa": "2021-01-01", "b": "éx"}
 
 
+async def test_a_new_row_that_is_selected_by_last_insert_id_is_shown_and_can_be_undone(my):
+    writer = Writer(my, TEAM + "CREATE TABLE other (id int AUTO_INCREMENT PRIMARY KEY)")
+    insert = ("INSERT INTO Member (name) VALUES ('Cy'), ('Di')", 2)
+    update = "UPDATE Member SET a = 1, b = ID WHERE ID = LAST_INSERT_ID()"
+    proposed = await writer.round_trip(insert, update)
+    assert proposed.shown[2] == ("change", "Member (new) (Cy)", {"a": 7, "b": None}, {"a": 1, "b": f"{LATER}ID>"})
+    assert proposed.result.output["first_rows"][2]["values"] == {"ID": 4, "a": 1, "b": 4}
+    assert "rows are unknown" in (await writer.propose(insert, "INSERT INTO other VALUES ()", update)).preview.warning
+
+
 async def test_a_new_secret_column_stops_only_the_statements_that_use_it(my):
     writer = Writer(my, TEAM)
     my.sql("ALTER TABLE Member ADD api_token varchar(20) DEFAULT 'HASH'")

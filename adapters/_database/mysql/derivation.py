@@ -90,11 +90,26 @@ class _Search(_Queries, SearchDerivation):
         super().__init__(source, screened)
         self.alias = str(self.statement.target[-1:]) or self.alias  # in its own case, which can matter
         self.where = with_conversion_warnings(self.statement.where, screened.mentioned.values())
+        if (position := self._newest_row()) is not None:
+            self.where = f"{self.alias}.remit_row = {position}"
         if self.joined and not self.table.visible_key:
             raise Rejected(
                 "unsupported_statement",
                 f"{self.table.label} has no readable key, so its rows cannot be told apart in a join. Use a subquery.",
             )
+
+    def _newest_row(self) -> int | None:
+        """Return the position in the overlay of the row that `WHERE id = LAST_INSERT_ID()` selects."""
+        where = self.statement.where
+        is_comparison = [where[-4:].at(index) for index in range(4)] == ["=", "last_insert_id", "(", ")"]
+        name = where[2:-4] if where.at(1) == "." else where[:-4]
+        if self.source.newest_key is None or self.joined or not is_comparison or len(name) != 1:
+            return None
+        column = self.dialect.column(self.table, name.tokens[0].text)
+        for position, row in enumerate(self.source.overlay.rows[self.table.root].values()):
+            if column and column.is_serial and row.get(column.name) is self.source.newest_key:
+                return position
+        return None
 
     def assign(self, assignments: Sequence[Assignment]) -> None:
         columns = {each.column: self._column(each) for each in assignments}

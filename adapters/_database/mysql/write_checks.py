@@ -42,6 +42,7 @@ class MysqlWriteChecks(WriteChecks):
         if lack := _lack(table, effect.action, effect.written) or _lack(table, "update", effect.updated):
             raise Rejected("permission_denied", lack)
         self._require_generated_key(effect)
+        self._note_generated_key(effect)
         if effect.mode is Mode.LISTED:
             await require_valid_order(self._source, table, [each for each in effect.changes if not each.cause])
         effect.notes += [*_timestamp_notes(effect), *_cascade_notes(effect)]
@@ -89,10 +90,20 @@ class MysqlWriteChecks(WriteChecks):
         if "last_insert_id" in effect.screened.statement.text.calls and not self._has_generated_key:
             problem = "LAST_INSERT_ID() would be 0, because no earlier statement of this call generates a key."
             raise Rejected("invalid_value", f"{problem} Find the row with a subquery.")
-        serial = [name for name, column in effect.table.columns.items() if column.is_serial]
-        if serial and effect.action == "insert":
-            keys = (change.row.get(serial[0]) for change in effect.changes if change.before is None)
-            self._has_generated_key |= effect.mode is Mode.UNKNOWN or any(not isinstance(key, str) for key in keys)
+
+    def _note_generated_key(self, effect: Effect) -> None:
+        """Record which row LAST_INSERT_ID() names afterwards: the first for which an INSERT generates a key."""
+        serial = next((name for name, column in effect.table.columns.items() if column.is_serial), None)
+        if serial is None or effect.action != "insert":
+            return
+        keys = (change.row.get(serial) for change in effect.changes if change.before is None)
+        unknown = [key for key in keys if not isinstance(key, str)]
+        if effect.mode is Mode.LISTED and not unknown:
+            return
+        self._has_generated_key = True
+        is_certain = effect.mode is Mode.LISTED and not any(each.may_set(serial) for each in effect.triggers)
+        first = unknown[0] if is_certain else None
+        self._source.newest_key = first if first and first.description == "generated" else None
 
 
 def _without_rollback(table: Name, engine: str) -> str:

@@ -259,7 +259,10 @@ async def _require_count(derivation: Derivation, found: int, rows: int) -> None:
     tables = derivation.screened.mentioned.values()
     is_unsure = any(overlay.is_disturbed(each) or (each.kind != "table" and not overlay.is_empty) for each in tables)
     if is_unsure or (found < rows and derivation.unknown_names & derivation.statement.text.names):
-        raise Underivable(f"it depends on an earlier statement, without whose unknown effects it matches {found:,}")
+        raise Underivable(
+            "it depends on an earlier statement whose result is known only at the write "
+            f"(it matches {counted(found)} now, and could be shown if proposed after that one has run)"
+        )
     hint = " Row security may hide rows." if derivation.table.has_row_security and found < rows else ""
     raise Rejected(
         COUNT_DIFFERS,

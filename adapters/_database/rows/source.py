@@ -43,6 +43,7 @@ class RowSource:
         locks: It locks the rows that it reads.
         finds_patterns: The rows are read for a page, which sums up even those that are too many to keep.
         evaluates: The rows are read to be written by key, so even expressions such as `now()` get their values.
+        newest_key: The key in the overlay that the session will report as the last one generated, if that is known.
     """
 
     session: Session
@@ -53,6 +54,7 @@ class RowSource:
     budget: Budget = field(default_factory=Budget)
     finds_patterns: bool = False
     evaluates: bool = False
+    newest_key: Unknown | None = None
 
     def __post_init__(self) -> None:
         self.dialect = Dialect.of(self.session.settings.kind)()
