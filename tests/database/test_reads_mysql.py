@@ -177,6 +177,12 @@ async def test_warnings_reach_the_agent_and_no_log(my, caplog):
     assert caplog.text == ""
 
 
+async def test_a_misspelled_name_is_not_blamed_on_grants_alone(my):
+    client = my.connect()
+    for sql in ("SELECT * FROM usres", "SELECT lenght('a')"):
+        assert "does not exist" in (await refusal(client, sql)).message
+
+
 async def test_show_and_describe(my):
     my.sql(USERS + "CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE audit (id int)")
     client = my.connect(leave_out=[f"{my.name}.users.pin", f"{my.name}.audit"])

@@ -20,6 +20,7 @@ from tests.database.test_reads import query, refusal
 from tests.database.test_setup import SHOP as PORTABLE_SHOP
 from tests.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
 from tests.testbeds.mysql_server import HOST, private_server
+from tests.unit.adapters.raw_server import self_signed
 
 SHOP = for_mysql(PORTABLE_SHOP)
 
@@ -113,7 +114,7 @@ async def test_a_setup_that_fails_halfway_leaves_nothing(my, desk, monkeypatch):
 
 
 async def test_doctor_notices_what_changed_in_the_database(my, desk):
-    my.sql(SHOP)
+    my.sql(SHOP + "ALTER TABLE orders ADD otp boolean")
     await wrapped(desk, my)
     my.sql("CREATE TABLE words (id int) ENGINE = MyISAM")
     assert set(await doctors_warnings(desk)) == {"unsupported_table", "privileges_missing"}
@@ -157,6 +158,9 @@ async def test_masks_ignore_case_need_no_key_and_keep_values_out_of_errors(my, d
         told.append((await refusal(client, f"SELECT ~0 + length(email) FROM {source} WHERE id = 1")).message)
     assert "real.example" not in str(told)
     assert key[:16] not in str(told)
+    my.sql(f"DELETE FROM {prefix}_writes")
+    assert (await refusal(client, "SELECT email FROM a")).code == "mask_broken"
+    assert "mask_broken" in await doctors_warnings(desk)
 
 
 async def test_tls_is_used_and_checked_as_the_url_says(my, desk):
@@ -177,8 +181,10 @@ async def test_tls_is_used_and_checked_as_the_url_says(my, desk):
     await wrapped(desk, my, url=f"{my.url}?ssl-cert={data}client-cert.pem&ssl-key={data}client-key.pem")
 
 
-async def test_a_server_with_unusual_defaults(my, desk):
+async def test_a_server_with_its_own_certificate_and_unusual_defaults(my, desk, tmp_path):
+    _, authority = self_signed(tmp_path)
     options = ("--sql-mode=NO_BACKSLASH_ESCAPES,ANSI", "--default-time-zone=-00:30", "--autocommit=0", "--log-bin=log")
+    options += (f"--ssl-cert={tmp_path}/server.pem", f"--ssl-key={tmp_path}/server.pem")
     with private_server(my.server.product, *options, "--binlog-format=STATEMENT", "--read-only") as server:
         bed = MysqlBed(server)
         bed.sql(SHOP + "COMMIT")
@@ -188,7 +194,7 @@ async def test_a_server_with_unusual_defaults(my, desk):
         bed.sql("SET GLOBAL binlog_format = 'ROW', GLOBAL sql_select_limit = 1, GLOBAL sql_quote_show_create = 0")
         if not bed.is_mariadb:
             bed.sql("INSTALL COMPONENT 'file://component_validate_password'; SET GLOBAL sql_require_primary_key = 1")
-        await wrapped(desk, bed, "--mask", "ssn")
+        await wrapped(desk, bed, "--mask", "ssn", url=f"{bed.url}?ssl-mode=VERIFY_IDENTITY&ssl-ca={authority}")
         result = await query(client_of(desk, bed), r"SELECT 'a\'b', FROM_UNIXTIME(3600), left(ssn, 7) FROM users")
         assert result["rows"] == [["a'b", "1970-01-01 00:30:00", "masked:"]]
         await bed.aclose()

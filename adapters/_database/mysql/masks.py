@@ -62,8 +62,8 @@ async def _shadow(session: Session, table: str) -> tuple[str, list[str]]:
     database = database_name(settings)
     view = masking_view(settings, table)
     readable = await readable_types(session, [table.lower(), view])
-    if (database, view) not in readable:
-        problem = f"The view with the pseudonyms of {table} is missing, or uses a column that no longer exists."
+    if (database, view) not in readable or ((database, table) in readable and await _lacks_key(session, table, view)):
+        problem = f"The masks of {table} need a view, a key or a column that no longer exists."
         raise Rejected("mask_broken", f"{problem} An operator must run `remit wrap` again.")
     columns, indexes, *_ = await describe(session, database, table)
     masked = [name for name in readable[database, view] if settings.masks(database, table, name)]
@@ -77,3 +77,9 @@ async def _shadow(session: Session, table: str) -> tuple[str, list[str]]:
         source += f" JOIN {quoted(database, table)} t ON {same_row}"
     items = ", ".join(f"{aliases[name]}.{quoted(name)}" for name, *_ in columns if name in aliases)
     return f"SELECT {items} FROM {source}", masked
+
+
+async def _lacks_key(session: Session, table: str, view: str) -> bool:
+    """Return whether the masks' key is gone, without which the view has no rows."""
+    test = f"SELECT EXISTS (SELECT 1 FROM {quoted(table)}) AND NOT EXISTS (SELECT 1 FROM {quoted(view)})"
+    return (await session.run(test)).rows == [("1",)]

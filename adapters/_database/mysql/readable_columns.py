@@ -16,9 +16,11 @@ from adapters._database.statement.text import Fragment
 from remit import Rejected
 
 _NATURAL: Final = re.compile(r"natural (\w+ ){0,2}(straight_)?join\b")
+TYPE_NAME: Final = "IF(column_type = 'tinyint(1)', 'boolean', data_type)"
+"""The type by which setup and reads judge whether a column can hold a secret."""
 # The limit overrides the one that a read sets for its session.
 _READABLE: Final = f"""
-SELECT table_schema, table_name, column_name, data_type FROM information_schema.columns
+SELECT table_schema, table_name, column_name, {TYPE_NAME} FROM information_schema.columns
 WHERE table_schema = $1 AND privileges LIKE '%select%' AND {{}} ORDER BY ordinal_position LIMIT {2**32}
 """
 

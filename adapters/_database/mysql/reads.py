@@ -39,6 +39,8 @@ _SHOWABLE: Final = re.compile(
     r"|databases|schemas|variables|status|engines|collation|character|charset)\b"
 )
 _WARNINGS_MAX: Final = 3
+_DENIED_ROUTINE: Final = re.compile(r"execute command denied .* for routine '(.*)'\.")
+_TABLE_DENIED: Final = 1142
 _VIEW_NOT_EXPLAINED: Final = 1345
 _OUT_OF_RANGE: Final = 1690
 
@@ -70,7 +72,7 @@ class MysqlReader(Reader):
         subject = " ".join(token.text for token in text.tokens[1:])
         if not _SHOWABLE.match(subject):
             raise Rejected(
-                "permission_denied",
+                "invalid_sql",
                 "This tool can SHOW TABLES, TABLE STATUS, COLUMNS, INDEX, CREATE TABLE, VARIABLES and STATUS. "
                 "The schema tool lists keys and triggers.",
             )
@@ -102,11 +104,7 @@ class MysqlReader(Reader):
         try:
             result = await self._result(session, explain.of(sql) if explain else sql, is_screened=is_masked)
         except Rejected as error:
-            if error_number(error) == _VIEW_NOT_EXPLAINED:
-                raise Rejected("invalid_sql", "EXPLAIN cannot be used on a view or a masked column.") from None
-            if is_masked and error_number(error) == _OUT_OF_RANGE:  # its message prints the view's expressions
-                raise Rejected(error.code, "A number is out of range.") from None
-            raise
+            raise _reworded(error, is_masked=is_masked) from error.__cause__
         if explain or session.is_running:
             return result
         warnings = list(dict.fromkeys(message for _, message in await session.warnings()))
@@ -118,6 +116,21 @@ class MysqlReader(Reader):
         if not is_screened:
             await require_screened(session, sql)
         return await bounded_result(_rows(session, sql), self.settings)
+
+
+def _reworded(error: Rejected, *, is_masked: bool) -> Rejected:
+    """Name the cause of an error. The server denies access to a table or function even if it does not exist."""
+    number = error_number(error)
+    if number == _VIEW_NOT_EXPLAINED:
+        return Rejected("invalid_sql", "EXPLAIN cannot be used on a view or a masked column.")
+    if number == _OUT_OF_RANGE and is_masked:  # its message prints the view's expressions
+        return Rejected(error.code, "A number is out of range.")
+    if routine := _DENIED_ROUTINE.fullmatch(error.message):
+        problem = f"The function {routine[1]} does not exist, or the operator has not granted it to Remit's reader."
+        return Rejected("invalid_sql", problem)
+    if number == _TABLE_DENIED:
+        return Rejected(error.code, f"{error.message} A table that does not exist gets the same error.")
+    return error
 
 
 def _refuse_locks_and_output(text: Fragment) -> None:

@@ -10,7 +10,7 @@ import math
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from asyncmy.connection import Connection
 from asyncmy.cursors import Cursor, SSCursor
@@ -180,7 +180,7 @@ class MysqlSession(Session):
         text = _bound(sql, parameters) if parameters else sql
         try:
             if ";" in sql:  # the driver would run several statements, but the server prepares only one
-                await (await self.driver.prepare(text)).close()
+                await (await self.driver.prepare(text)).close()  # type: ignore[no-untyped-call]
             yield text
         except MySQLError as error:
             self.is_running = not is_from_server(error)
@@ -205,7 +205,7 @@ class MysqlSession(Session):
         self.driver.close()
         other = await server_of(self.settings).connect(*login_of(self.settings, is_writer=self._is_writer))
         async with other:
-            await other.query(f"KILL CONNECTION {self.driver.thread_id()}")
+            await other.query(f"KILL CONNECTION {self.driver.thread_id()}")  # type: ignore[no-untyped-call]
 
 
 def _columns(cursor: Cursor) -> tuple[str, ...]:
@@ -213,7 +213,7 @@ def _columns(cursor: Cursor) -> tuple[str, ...]:
 
 
 async def _result(cursor: Cursor) -> Rows:
-    return Rows(_columns(cursor), list(await cursor.fetchall()), cursor.rowcount)
+    return Rows(_columns(cursor), list(await cursor.fetchall()), cast("int", cursor.rowcount))
 
 
 def _bound(sql: str, parameters: Sequence[Any]) -> str:

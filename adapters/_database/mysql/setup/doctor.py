@@ -1,7 +1,5 @@
 """What `remit doctor` checks on MySQL and MariaDB."""
 
-# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
-
 from __future__ import annotations
 
 from typing import Final
@@ -14,7 +12,6 @@ from adapters._database.mysql.readable_columns import readable_types
 from adapters._database.mysql.setup.connection import queries_in
 from adapters._database.mysql.setup.grants import reader_rights
 from adapters._database.mysql.setup.survey import engine_warnings
-from adapters._database.privacy.masks import KEY_ROW
 from adapters._database.setup.doctor import Doctor
 from adapters._database.setup.logins import has_own_logins
 from adapters._database.setup.notes import name_list
@@ -40,9 +37,6 @@ class MysqlDoctor(Doctor):
         warnings = [Rejected("unsupported_table", message) for message in engines]
         if has_own_logins(settings) and (new := name_list(await _new_tables(client, inventory))):
             warnings.append(Rejected("privileges_missing", f"Agents cannot use {new} yet. {_AGAIN}."))
-        if settings.mask and not await _has_mask_key(client):
-            problem = "The masks' key is missing, so queries that use a masked column find no rows."
-            warnings.append(Rejected("mask_broken", f"{problem} {_AGAIN}."))
         return warnings
 
 
@@ -60,8 +54,3 @@ async def _new_tables(client: Database, inventory: Inventory) -> list[str]:
         granted = await readable_types(session)
     tables = sorted(name for name, kind in inventory.kinds.items() if kind == "table")
     return [name for name in tables if (database, name) not in granted and not client.settings.hides(database, name)]
-
-
-async def _has_mask_key(client: Database) -> bool:
-    async with client.reading_hidden() as session:
-        return bool((await session.run(f"SELECT 1 FROM {client.settings.marker} WHERE `key` = $1", [KEY_ROW])).rows)

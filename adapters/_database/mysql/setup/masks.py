@@ -8,7 +8,7 @@ need SUPER while the server writes a binary log.
 
 from __future__ import annotations
 
-from adapters._database.mysql.names import is_masking_view, literal, masked_tables, masking_view, quoted
+from adapters._database.mysql.names import is_masking_view, literal, masked_tables, masking_view, own_object, quoted
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.privacy.masks import DIGITS, KEY_ROW, PREFIX
 from adapters._database.settings import Settings
@@ -26,7 +26,7 @@ def mask_statements(settings: Settings, found: Survey, reader: str) -> list[str]
     statements = [f"DROP VIEW IF EXISTS {quoted(found.database, name)}" for name in former]
     if views:
         statements.append(
-            f"INSERT INTO {settings.marker} (`key`, summary, written_at) "
+            f"INSERT INTO {own_object(settings, 'writes')} (`key`, summary, written_at) "
             f"VALUES ({literal(KEY_ROW)}, HEX(RANDOM_BYTES(32)), UTC_TIMESTAMP()) "
             "ON DUPLICATE KEY UPDATE summary = summary"
         )
@@ -48,7 +48,7 @@ def _query(settings: Settings, found: Survey, table: Relation) -> str:
             items.append(f"{_pseudonym(name, found.collations.get((table.name, name)))} AS {quoted(name)}")
     return (
         f"SELECT {', '.join(items)} FROM {quoted(table.schema, table.name)} t "
-        f"JOIN {settings.marker} k ON k.`key` = {literal(KEY_ROW)}"
+        f"JOIN {own_object(settings, 'writes')} k ON k.`key` = {literal(KEY_ROW)}"
     )
 
 

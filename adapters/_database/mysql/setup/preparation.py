@@ -183,7 +183,10 @@ def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation])
 
 def _server_notes(address: Address, found: Survey, request: Request) -> list[str]:
     definer = "whoever runs this SQL" if request.is_for_administrator else found.account
-    notes = [f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account."]
+    notes = [
+        f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account. "
+        "If another login runs `mysqldump --routines`, check that it may read the procedure."
+    ]
     if missing_privileges(found.grants, ["SELECT", "TRIGGER"], found.database):
         notes.append(
             "This login may not see all tables and triggers. Agents get only the tables that it sees, and copies that "
@@ -213,7 +216,8 @@ async def _try_catalog(settings: Settings) -> None:
         try:
             await require_catalog(client)
         except (Rejected, Unavailable) as error:
-            raise SetupError("setup_failed", error.message, ASK_ADMINISTRATOR) from None
+            fix = "On MariaDB, grant the owner its rights directly, because a procedure gets none from a role."
+            raise SetupError("setup_failed", error.message, f"{fix} {ASK_ADMINISTRATOR}") from None
 
 
 async def _take_back(owner: OwnerLogin, settings: Settings) -> None:

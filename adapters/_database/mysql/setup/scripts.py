@@ -56,7 +56,7 @@ def object_statements(settings: Settings, found: Survey, reader: str, writer: st
     installed = [each for each in found.routines if each.name == own_name(settings, "catalog")]
     statements = [
         marker_table.create_statement(settings),
-        f"GRANT SELECT, INSERT, UPDATE ON {settings.marker} TO {writer}",
+        f"GRANT SELECT, INSERT, UPDATE ON {own_object(settings, 'writes')} TO {writer}",
     ]
     if not any(each.code and each.code in creation and each.definer == found.account for each in installed):
         statements += [f"DROP PROCEDURE IF EXISTS {procedure}", creation]

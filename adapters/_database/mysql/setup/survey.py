@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from adapters._database.mysql.names import database_name, is_own_name
 from adapters._database.mysql.privileges import Grant
+from adapters._database.mysql.readable_columns import TYPE_NAME
 from adapters._database.mysql.setup.connection import Query
 from adapters._database.mysql.setup.grants import own_grants
 from adapters._database.privacy.column_types import Types, types_by_table
@@ -20,11 +21,10 @@ from adapters._database.setup.survey import Relation
 _SERVER: Final = """
 SELECT DATABASE(), CURRENT_USER(), VERSION(), @@read_only, @@log_bin AND @@binlog_format = 'STATEMENT'
 """
-_COLUMNS: Final = """
-SELECT table_schema, table_name, column_name, IF(column_type = 'tinyint(1)', 'boolean', data_type),
-  collation_name, generation_expression
+_COLUMNS: Final = f"""
+SELECT table_schema, table_name, column_name, {TYPE_NAME}, collation_name, generation_expression
 FROM information_schema.columns WHERE table_schema = DATABASE() ORDER BY table_name, ordinal_position
-"""
+"""  # noqa: S608 - only a constant is inserted
 _KEY_COLUMNS: Final = """
 SELECT table_name, column_name FROM information_schema.statistics
 WHERE table_schema = DATABASE() AND index_name = 'PRIMARY'
@@ -99,7 +99,7 @@ async def survey(query: Query, marker_prefix: str) -> Survey:
     """Read the catalog."""
     ((database, account, version, read_only, logs_statements),) = await query(_SERVER)
     found = await query(_COLUMNS)
-    views = dict(await query(_VIEWS))
+    views: dict[str, str] = dict(await query(_VIEWS))
     own_tables = {name for name in {*views, *(row[1] for row in found)} if is_own_name(marker_prefix, name)}
     columns = [row for row in found if row[1] not in own_tables]
     types = types_by_table(row[:4] for row in columns)
