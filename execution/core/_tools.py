@@ -40,3 +40,8 @@ def has_tool_error(saga: SagaState) -> bool:
     return bool(wrapped_tool_name(saga.root.command_type)) and any(
         row.external_resource_id == TOOL_ERROR for row in saga.members
     )
+
+
+def dry_run_name(write: str) -> str:
+    """Return the name of the read that previews a connector's write. No tool of a connector has a hyphen."""
+    return f"{write}-preview"

@@ -38,6 +38,8 @@ def brief_texts(
     for offer in offers:
         if isinstance(offer, PlanTool):
             short[offer.text.name] = _own_tool(offer.text, _PLAN, _usual_options(offer.text))
+        elif isinstance(offer, WrappedProposeTool) and offer.has_dry_run:
+            short[offer.text.name] = _wrapped_tool(offer.text, also=("preview",))
         elif offer.text.name == undo_name:
             short[offer.text.name] = _own_tool(offer.text, _UNDO, _usual_options(offer.text))
     others = [text for text in texts if text.name not in short]
@@ -56,9 +58,9 @@ def _usual_options(text: ToolText) -> list[str]:
     return [name for name in text.input_schema["properties"] if name not in _SELDOM_NEEDED]
 
 
-def _wrapped_tool(text: ToolText) -> ToolText:
+def _wrapped_tool(text: ToolText, also: Sequence[str] = ()) -> ToolText:
     """The server's own description and schema stay as they are."""
-    properties = {name: text.input_schema["properties"][name] for name in _usual_options(text)}
+    properties = {name: text.input_schema["properties"][name] for name in (*_usual_options(text), *also)}
     if "repeat_of" in properties:
         properties["repeat_of"] = {"type": "string"}  # a duplicate's result explains it
     schema = {"type": "object", "properties": properties, "required": text.input_schema["required"]}

@@ -8,7 +8,7 @@ from typing import Any
 
 from capabilities.token import Capability
 from execution.catalog import Catalog
-from execution.core._dry_runs import dry_run_name
+from execution.core._tools import dry_run_name
 from execution.proposal import Proposal
 from server.agent_api._reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused

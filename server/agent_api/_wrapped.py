@@ -17,6 +17,7 @@ from pydantic import Field, ValidationError
 from capabilities.details import Details
 from execution import catalog
 from execution.catalog import ServerTool
+from execution.core._tools import dry_run_name
 from execution.proposal import IntakeRefused
 from server.agent_api._instructions import WRAPPED_TOO as WRAPPED_TOO
 from server.agent_api._requests import ListedCall, PlanCall
@@ -43,9 +44,10 @@ class _WrappedToolOptions(ProposalOptions):
 
 @dataclass(frozen=True, slots=True)
 class WrappedProposeTool(ProposeTool):
-    """A `propose_*` tool of the server `grant`."""
+    """A `propose_*` tool of the server `grant`. With `has_dry_run`, its preview shows what would change."""
 
     grant: str = ""
+    has_dry_run: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +75,12 @@ def wrapped_offers(known: catalog.Catalog) -> Iterator[ProposeTool]:
                 if tool.runs_each_time:
                     text = replace(text, description=f"{text.description} {_RUNS_EACH_TIME}", idempotent=False)
                 yield WrappedProposeTool(
-                    text, normalize_options, partial(_proposal_request, intent, tool, text), intent.revised_by, grant
+                    text,
+                    normalize_options,
+                    partial(_proposal_request, intent, tool, text),
+                    intent.revised_by,
+                    grant,
+                    has_dry_run=(grant, dry_run_name(name)) in known.reads,
                 )
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from execution.api._connector import Call, Preview, Read, Write
 from execution.api.user_code import call_user_code
 from execution.core._changes import Change
-from execution.core._dry_runs import dry_run_name
+from execution.core._tools import dry_run_name
 from execution.views._change_lists import count_changes
 
 _CHANGES_MAX: Final = 10
