@@ -73,7 +73,7 @@ class Server:
 
     def _unopened(self, user: str, password: str) -> Connection:
         address = self._address
-        return Connection(  # type: ignore[no-untyped-call]
+        return Connection(  # type: ignore[no-untyped-call]  # untyped stub
             host=address.host,
             port=address.port,
             unix_socket=address.socket or None,

@@ -180,7 +180,7 @@ class MysqlSession(Session):
         text = _bound(sql, parameters) if parameters else sql
         try:
             if ";" in sql:  # the driver would run several statements, but the server prepares only one
-                await (await self.driver.prepare(text)).close()  # type: ignore[no-untyped-call]
+                await (await self.driver.prepare(text)).close()  # type: ignore[no-untyped-call]  # untyped stub
             yield text
         except MySQLError as error:
             self.is_running = not is_from_server(error)
@@ -205,7 +205,8 @@ class MysqlSession(Session):
         self.driver.close()
         other = await server_of(self.settings).connect(*login_of(self.settings, is_writer=self._is_writer))
         async with other:
-            await other.query(f"KILL CONNECTION {self.driver.thread_id()}")  # type: ignore[no-untyped-call]
+            kill = f"KILL CONNECTION {self.driver.thread_id()}"
+            await other.query(kill)  # type: ignore[no-untyped-call]  # untyped stub
 
 
 def _columns(cursor: Cursor) -> tuple[str, ...]:
