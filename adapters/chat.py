@@ -76,7 +76,7 @@ def ntfy_body(event: WebhookEvent) -> dict[str, Any]:
     """Return a message for ntfy, without its topic. A tap opens the only waiting item, or else the console."""
     title, *lines = _message_lines(event)
     links = [url for _, url in _message_links(event)]
-    message = "\n".join(lines).encode()[:NTFY_BYTES_MAX].decode(errors="ignore")
+    message = "\n".join(lines or [title]).encode()[:NTFY_BYTES_MAX].decode(errors="ignore")
     return {"title": title[:200], "message": message} | ({"click": links[-1 if links[2:] else 0]} if links else {})
 
 
@@ -116,7 +116,7 @@ def _message_links(event: WebhookEvent) -> tuple[tuple[str, str], ...]:
 
 
 def _message_lines(event: WebhookEvent) -> list[str]:
-    """The last line is the event id, which an operator searches for when a delivery's outcome is unknown."""
+    """End with the event ID, which the review of an unknown delivery names. An alert has no review, and so no ID."""
     data = event.data
     if event.kind in _HEADINGS:
         article = f"{data['article_id']}, version {data['version']}, on {data['site']}"
@@ -127,4 +127,5 @@ def _message_lines(event: WebhookEvent) -> list[str]:
         whole = "\n".join([event.kind, *(f"{name}: {value}" for name, value in data.items())])
     lines = whole[:TEXT_CHARS_MAX].splitlines()
     truncated = ["(truncated)"] if len(whole) > TEXT_CHARS_MAX or len(lines) > LINES_MAX else []
-    return [*filter(None, lines[:LINES_MAX]), *truncated, f"ID: {event.event_id}"]
+    reference = [] if event.kind.startswith("remit.") else [f"ID: {event.event_id}"]
+    return [*filter(None, lines[:LINES_MAX]), *truncated, *reference]

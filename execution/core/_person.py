@@ -15,6 +15,12 @@ def person_of(root: Command) -> str:
     return person
 
 
+def requester_of(root: Command) -> str:
+    """Return the person who asked for the command themselves, such as an undo, or "" if an agent proposed it."""
+    kind, _, name = root.capability_id.partition(":")
+    return name if kind == "operator" else ""
+
+
 def agent_with_person(agent: str, person: str) -> str:
     """Add the person to an agent's name, as in `agent:writer (ann)`, unless the agent is named after them."""
     if not person or agent.removeprefix("agent:").rpartition(".")[0] == person:

@@ -21,6 +21,7 @@ from capabilities.issuer import RiskClass
 from execution.core._attachments import SEALED, document_digest, full_subject
 from execution.core._check_fields import WARNING_FIELD
 from execution.core._groups import is_group, link_of
+from execution.core._person import person_of
 from execution.core._tools import has_tool_error, intent_name, required_token_action
 from execution.core._undo import undoes
 from execution.core.command import Approval, Command, SagaState, parse_params
@@ -190,10 +191,16 @@ def rule_permission(details: str, intent: str) -> str | None:
     return next((each for each in (RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN) if each in given), None)
 
 
+def _how_to_allow_rules(drive: LeasedSaga) -> str:
+    if person_of(drive.saga.root):
+        return "`remit people rules all`, or --allow-rules for a token that an administrator issues"
+    return "--allow-rules"
+
+
 def _token_mismatch(drive: LeasedSaga, details: str, rule: ApprovalRule) -> str | None:
     if rule_permission(details, drive.definition.intent) == RULE_OR_HUMAN:
         return None
-    why = "the token allows only rules that name the agent and last at most an hour (--allow-rules)"
+    why = f"the token allows only rules that name the agent and last at most an hour ({_how_to_allow_rules(drive)})"
     return None if rule.is_short_for(drive.saga.root.principal) else why
 
 
@@ -206,7 +213,7 @@ def _reason_to_need_person(drive: LeasedSaga, details: str, risk: str | None) ->
     if approvers_needed(drive.saga) > 1:
         return "Approval rules do not apply when several approvers are required."
     is_allowed = rule_permission(details, drive.definition.intent) is not None
-    return None if is_allowed else "The token does not allow approval rules (--allow-rules)."
+    return None if is_allowed else f"The token does not allow approval rules ({_how_to_allow_rules(drive)})."
 
 
 def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
+import shlex
 from pathlib import Path
 from typing import Final
 
@@ -23,11 +24,13 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store import _invitations as stored
 from execution.text.timestamps import format_timestamp
 from server.admin._operator_config import add_passkey, is_writable
+from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 from server.machine import new_secret
 
 FOLDER: Final = "invitations"
+_DEFAULT_VALID_S: Final = 3 * 86_400
 
 
 class Invitation(BaseModel, frozen=True):
@@ -37,6 +40,7 @@ class Invitation(BaseModel, frozen=True):
     origin: str
     section: dict[str, list[str]] | None
     expires_at_ms: int
+    valid_s: int = _DEFAULT_VALID_S
     secret: str = Field(repr=False)
 
     @property
@@ -73,6 +77,7 @@ async def invite(at: Installation, name: str, section: dict[str, list[str]] | No
         origin=origin,
         section=section,
         expires_at_ms=at.clock.now_ms() + valid_s * 1000,
+        valid_s=valid_s,
         secret=new_secret(),
     )
     file.parent.mkdir(mode=0o700, exist_ok=True)
@@ -96,9 +101,10 @@ async def check_code(
 ) -> tuple[Invitation, Passkey]:
     """Return the invitation and the passkey that was created with it, if that has the code. Raises CommandFailed."""
     invitation = _load_invitation(_invitation_file(at, name))
-    again = f"Run `{invite_command} {name}` for a new link."
     if invitation is None:
-        raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", again)
+        fix = f"Check the name. To invite them, choose their roles and systems: see `{invite_command} --help`."
+        raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
+    again = f"Run `{_command_to_repeat(invitation, at.config.settings)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():
         raise CommandFailed("invitation_expired", f"The invitation for {name} has expired.", again)
     row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
@@ -111,6 +117,27 @@ async def check_code(
         fix = f"Check it with {name}. If it is correct, someone else used the link. {again}"
         raise CommandFailed("code_differs", "Nobody was added: the code does not match.", fix, ExitCode.AUTH)
     return invitation, passkey
+
+
+def _command_to_repeat(invitation: Invitation, settings: Settings) -> str:
+    """Return the command that creates an invitation with the same terms."""
+    section = invitation.section or {}
+    roles, intents, sites = (section.get(key, []) for key in ("roles", "intents", "sites"))
+    has_whole_systems = not sites and set(intents) <= set(settings.intent)
+    if invitation.section is None:
+        words = ["operator", "invite", invitation.name, "--add-device"]
+    elif settings.team.is_shared and has_whole_systems and set(roles) <= {"use", "approve"}:
+        words = ["people", "invite", invitation.name, *(f"--{role}" for role in roles)]
+    else:
+        words = ["operator", "invite", invitation.name, *_repeated_option("--role", roles)]
+    words += _repeated_option("--system", intents) + _repeated_option("--site", sites)
+    if invitation.valid_s != _DEFAULT_VALID_S:
+        words += ["--ttl", f"{invitation.valid_s}s"]
+    return shlex.join(["remit", *words])
+
+
+def _repeated_option(option: str, values: list[str]) -> list[str]:
+    return [word for value in values for word in (option, value)]
 
 
 async def cancel_invitation(at: Installation, name: str) -> bool:

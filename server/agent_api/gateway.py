@@ -85,6 +85,7 @@ class RefusalRow:
     intent: str
     target: str
     code: str
+    decision_id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -390,6 +391,7 @@ class Gateway:
             intent=intent,
             target=target,
             code=found.code,
+            decision_id=claims.dec if claims else "",
         )
         await self.records.file_refusal(row)
         about = f"{intent}{target and f' on {target}'}{row.principal and f' by {row.principal}'}"

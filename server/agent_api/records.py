@@ -17,7 +17,16 @@ from execution.core._attachments import full_params, is_erased
 from execution.core.command import Command
 from execution.policy.approvers import Approvers
 from execution.ports import Clock
-from execution.store import _object_history, artifacts, authority, refresh_tokens, refusals, registry, token_replays
+from execution.store import (
+    _object_history,
+    _people,
+    artifacts,
+    authority,
+    refresh_tokens,
+    refusals,
+    registry,
+    token_replays,
+)
 from execution.store._attachments import readable_params
 from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
@@ -56,9 +65,8 @@ def _is_connector_disconnected(conn: Connection, scopes: Iterable[RevocationScop
     return is_connector and refresh_tokens.is_disconnected(conn, named.get(RevocationKind.DECISION, ""))
 
 
-def _person_has_no_role(people: Approvers, scopes: Iterable[RevocationScope]) -> bool:
+def _person_has_no_role(people: Approvers, agent: str) -> bool:
     """Whether the agent is named after a person who has lost all roles, which single sign-on can give back."""
-    agent = next((scope.value for scope in scopes if scope.kind is RevocationKind.AGENT), "")
     name = agent.removeprefix("agent:").rpartition(".")[0]
     person = people.get(f"operator:{name}") if name else None
     return person is not None and not person.may
@@ -74,7 +82,8 @@ class StoreRecords:
 
     async def why_not(self, scopes: frozenset[RevocationScope], *, issued_s: int, expires_s: int) -> str | None:
         """Return the reason why a correctly signed token is invalid, or None."""
-        if self._people is not None and _person_has_no_role(self._people, scopes):
+        agent = next((scope.value for scope in scopes if scope.kind is RevocationKind.AGENT), "")
+        if self._people is not None and _person_has_no_role(self._people, agent):
             return "revoked"
         check = partial(token_refusal, scopes=scopes, issued_s=issued_s, expires_s=expires_s)
         return await self._store.read(PrefetchingWork(check))
@@ -84,6 +93,12 @@ class StoreRecords:
         if await self._store.read(lambda conn: authority.restricted_scopes(conn, (authority.revocation_key(scope),))):
             return
         await Operations(self._store, self._clock).revoke(scope, operator="gateway", reason=reason)
+
+    def _has_person_lost_access(self, conn: Connection, row: RefusalRow) -> bool:
+        """Whether the token ended with its person's access. Their client cannot know, so its use suggests no theft."""
+        if self._people is not None and _person_has_no_role(self._people, row.principal):
+            return True
+        return any(row.decision_id in removal.decisions for removal in _people.removals(conn))
 
     async def file_refusal(self, row: RefusalRow) -> None:
         """Record a refusal and any token replay. A store error is only logged: the call is refused anyway."""
@@ -108,7 +123,7 @@ class StoreRecords:
 
         def store_refusal(conn: Connection) -> None:
             refusals.record(conn, refused)
-            if row.token_id and row.code in token_replays.WORTHLESS:
+            if row.token_id and row.code in token_replays.WORTHLESS and not self._has_person_lost_access(conn, row):
                 token_replays.record_replay(conn, came_back)
 
         try:

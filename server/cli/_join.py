@@ -45,7 +45,7 @@ def join(
     from server.admin import client_files
     from server.configuration.loader import own_command
     from server.transport._joined import JoinedSignIn, origin_of
-    from server.wrapping._join import sign_in_to_remit
+    from server.wrapping._join import is_invitation_refused, sign_in_to_remit
 
     if install_in and not install:
         raise CommandFailed("usage", "--install-in and --no-install cannot be combined.", "Remove one.", ExitCode.USAGE)
@@ -55,12 +55,19 @@ def join(
     stored = JoinedSignIn(_sign_in_file(url, host), url, network)
     trust = ("--ca", network.ca_file) if network.ca_file else ()
     again = ["remit", "join", url.removesuffix("/mcp"), "--for", host.value, *trust]
+    if invitation and asyncio.run(is_invitation_refused(url, invitation, network)):
+        fix = (
+            "If you created your passkey with it, wait until your code is confirmed, then run this command with "
+            f"{origin_of(url)} in place of the link. Otherwise, ask your administrator for a new invitation."
+        )
+        message = "This invitation was already used, has expired or was not copied completely."
+        raise CommandFailed("invitation_expired", message, fix, ExitCode.AUTH)
     if install_in or not install:
         again.append("--no-install")  # the entry stays the same
 
     signed_in = asyncio.run(sign_in_to_remit(url, invitation, host.value, network))
     agent = _agent_of(signed_in.access_token)
-    options = {"command": shlex.join(again), "proxy": proxy or ""}
+    options = {"command": shlex.join(again), "proxy": proxy or "", "ca": network.ca_file or ""}
     asyncio.run(stored.replace(signed_in.model_copy(update={"options": options})))
 
     connect = (*own_command(), "connect", url, "--sign-in", str(stored.file), *trust, "--brief")
@@ -116,9 +123,9 @@ def _network_settings(ca: Path | None, proxy: str | None) -> NetworkSettings:
 
 def _sign_in_file(url: str, host: McpHost) -> Path:
     """Return the file for this server and client, after creating its folder."""
-    from server.configuration.loader import state_folder
+    from server.configuration.loader import _sign_in_folder
 
-    folder = state_folder() / "remit/sign-ins"
+    folder = _sign_in_folder()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     return folder / f"{host.value}-{hashlib.sha256(url.encode()).hexdigest()[:12]}.json"
 

@@ -105,6 +105,8 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
         f"Redirect URI: {uri}",
         f"Each person is checked every {_duration(section.check_every_s)}. "
         f"Access lapses {_duration(section.lapse_after_s)} after the last successful check.",
+        "If a person loses only some of their access, their agents keep it for up to "
+        "15m after the check, until their tokens expire.",
         with_home(approvers, home),
         "",
     )

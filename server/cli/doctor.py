@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -48,12 +49,14 @@ def doctor(
     Also says whether the agent can get around Remit. Exits with 1 if a problem is found.
     """
     from server.cli._isolation_advice import with_isolation_steps
-    from server.configuration.loader import existing_home
+    from server.configuration.loader import _joined_servers, existing_home
     from server.doctor import run_checks
     from server.doctor._bypasses import WAYS, summarize
     from server.observability.logs import start_logging
 
     start_logging("error")
+    if joined := _joined_servers(home):
+        raise typer.Exit(_check_joined_computer(joined, Output(as_json), offline=offline))
     with progress_bar("Running checks", hidden=as_json):
         report = asyncio.run(run_checks(existing_home(home), offline=offline))
     report = with_isolation_steps(report, existing_home(home))
@@ -64,6 +67,16 @@ def doctor(
     document = report.document() | ways | {"verdict": verdict}
     Output(as_json).show(document, *_render_report(report), text_line(f"\n{verdict}", "bold"))
     raise typer.Exit(ExitCode.OK if report.ok else ExitCode.FAILED)
+
+
+def _check_joined_computer(urls: dict[Path, str], output: Output, *, offline: bool) -> ExitCode:
+    from server.doctor._joined import check_sign_ins, summarize_sign_ins
+
+    report = asyncio.run(check_sign_ins(urls, offline=offline))
+    verdict = summarize_sign_ins(report, offline=offline)
+    document = report.document() | {"ways_around": [], "verdict": verdict}
+    output.show(document, *_render_report(report), text_line(f"\n{verdict}", "bold"))
+    return ExitCode.OK if report.ok else ExitCode.FAILED
 
 
 def audit(
@@ -187,7 +200,7 @@ def _render_report(report: DoctorReport) -> list[RenderableType]:
         shown.append(text_line(told + (f": {symptom.detail}" if symptom.detail else ""), _STYLES[symptom.severity]))
         shown += [text_line(f"         → {advice_with_home(symptom.fix)}")] if symptom.fix else []
     if fine:
-        passed = f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}. --json lists each."
+        passed = f"{_FINE:8} {pluralize(len(fine), 'check')}: {', '.join(dict.fromkeys(fine))}. --json lists each."
         shown.append(text_line(passed, _STYLES[_FINE]))
     asked = {c.subject: c.symptom.detail for c in reversed(report.checked) if c.symptom.severity == _FINE}
     bounds = [(b.name, asked.get(b.name), b.max_run_s, b.max_run_source, b.in_doubt) for b in report.bounds]

@@ -33,6 +33,10 @@ _LONG_RULE_HINT: Final = (
     "\nIt applies to new proposals whose token was issued with --allow-rules, as by `remit up --allow-rules`. "
     "Without that option, `remit up` accepts only rules with --agent and --for 1h or less."
 )
+_TEAM_RULE_HINT: Final = (
+    "\nBy default, only rules with --agent and --for 1h or less apply to people's agents. "
+    "Other rules need `remit people rules all`."
+)
 _FactOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -116,6 +120,8 @@ def add(
         )
         is_short = any(map(view.rule.is_short_for, view.rule.terms.agents))
         hint = text_line(_SHORT_RULE_HINT if is_short else _LONG_RULE_HINT)
+        if at.config.settings.team.is_shared:
+            hint = text_line(_TEAM_RULE_HINT)
         Output(as_json).show(view.document(), render_fields(view.rows()), hint)
 
     with_installation(home, run_add)

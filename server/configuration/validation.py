@@ -130,7 +130,10 @@ def _notification_problems(settings: Settings) -> Iterator[ConfigProblem]:
 def _operator_problems(settings: Settings) -> Iterator[ConfigProblem]:
     for name, section in settings.operator.items():
         if section.model_fields_set.isdisjoint(("key", "passkeys")):
-            fix = f"Add the public key, or delete the section and run `remit operator invite {name}`."
+            fix = (
+                "Add the public key, or delete the section and invite them with the same roles and limits: "
+                "see `remit operator invite --help`."
+            )
             yield ConfigProblem(f"operator.{name}.key", "the operator has no key or passkey", fix)
 
 

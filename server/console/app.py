@@ -272,6 +272,7 @@ class SessionGuard:
                 message=login_message(challenge),
                 to=to,
                 sso=settings.sso is not None,
+                is_shared=settings.team.is_shared,
                 passkeys=any(section.passkeys for section in settings.operator.values()),
             )
         _require_same_origin(self._at, request)

@@ -24,6 +24,7 @@ from execution.proposal import CommandView
 from execution.store import authority, orphans
 from execution.store.acts import recent
 from execution.store.search import OPEN
+from execution.views._cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
@@ -142,6 +143,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         change=await change_shown(shown) if visit.active else None,
         calls=await calls_shown(shown) if visit.active else [],
         changes=await _diffs_of_edit(visit, shown) if shown and visit.active else {},
+        cancellation=await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root)),
         in_plan=link_of(saga.root),
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),

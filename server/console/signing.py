@@ -20,6 +20,7 @@ from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
 from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.store.acts import OperatorAct
+from execution.views._cancellation import describe_cancellation
 from execution.views.review_case import load_review_case
 from server.admin import approvals
 from server.admin.apply_act import apply_signed_act, start_withdrawal
@@ -221,6 +222,7 @@ async def _submit_withdrawal(visit: OperatorRequest, act: OperatorAct) -> str:
 async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     """Record a signed approval, if any required code was typed and the request is still current."""
     command_id = visit.request.path_params["command_id"]
+    await _refuse_if_cancelled(visit, command_id)
     shown = await approvals.load_pending_approval(visit.at, command_id)
     if form.get("approval") != shown.approval.approval_id:
         raise CommandFailed(
@@ -236,6 +238,16 @@ async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     visit.session.told = " ".join([f"Approved {quoted_title(await find_status(visit.at, command_id))}.", *waiting])
     visit.session.remember_decision([shown.approval.root_id])
     return await next_page(visit, shown.approval.root_id)
+
+
+async def _refuse_if_cancelled(visit: OperatorRequest, command_id: str) -> None:
+    """Explain a cancellation that happened while the page was open."""
+    saga = await visit.at.status.saga(command_id)
+    if saga is None:
+        return
+    if cancellation := await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root)):
+        message = f"Nothing was approved. This proposal was cancelled {cancellation.removesuffix('.')}."
+        raise CommandFailed("not_awaiting_approval", message)
 
 
 def approval_message(statement: bytes) -> str:

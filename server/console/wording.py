@@ -21,6 +21,7 @@ from execution.core.states import RejectionReason, ReviewKind
 from execution.core.verdicts import only_page_differs
 from execution.proposal import CommandView
 from execution.text.invisible_chars import escape_invisible
+from execution.views._review_titles import REVIEW_TITLES
 from execution.views.review_case import ReviewCase
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
@@ -79,25 +80,7 @@ REJECTIONS: Final[Mapping[RejectionReason, str]] = MappingProxyType(
 """Labels of the rejection codes. The first is the default."""
 
 
-KINDS: Final[Mapping[str, str]] = MappingProxyType(
-    {
-        "VALIDATION_FINDINGS": "A check found problems",
-        "CONFLICT": "Conflict with existing content",
-        "DRIFT": "Changed or deleted outside Remit",
-        "DUPLICATE": "Duplicate found",
-        "OUTCOME_UNKNOWN": "Outcome of a step is unknown",
-        "PERMANENT_FAILURE": "Step failed with a permanent error",
-        "DEAD_LETTER": "Step ran out of retries",
-        "COMPENSATION_FAILED": "Rollback failed",
-        "POISON": "Command keeps crashing workers",
-        "STUCK": "Command is making no progress",
-        "GHOST_RUNNING": "Running step has no worker",
-        "LATE_FACT": "New information about a finished step",
-        "NESTED_SAGA_FAILED": "Nested saga failed",
-        "REVOKED_AFTER_PIVOT": "Authorization revoked after publication",
-        "ORPHAN": "Object has no matching command",
-    }
-)
+KINDS: Final = REVIEW_TITLES
 """Review titles by kind."""
 _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "reported_gone"): "Reported missing after completion",

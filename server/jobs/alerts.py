@@ -95,11 +95,12 @@ class AlertSender:
         lines = [*alert.changes, *alert.lines[:LINES_MAX], *([f"... and {more} more"] if more > 0 else [])]
         lines += [f"\n{label}:\n{url}" for label, url in self._console_links(alert)]
         home = f"Tenant {self.config.settings.gateway.tenant}, home {self.config.home}."
+        footer = [] if self.config.settings.team.is_shared else [home, "Run `remit ls` to list recent commands.", ""]
         return MailMessage(
             message_id=f"<remit.{alert_id}@{domain}>",
             recipients=recipients,
             subject=f"Remit: {alert.summary}",
-            text="\n".join([alert.summary, "", *lines, "", home, "Run `remit ls` to list recent commands.", ""]),
+            text="\n".join([alert.summary, "", *lines, "", *footer]),
             date_ms=self.clock.now_ms() if self.clock else None,
         )
 

@@ -10,13 +10,17 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
 from capabilities.issuer import RiskClass
+from execution.core._groups import is_group
 from execution.core._person import agent_with_person, person_of
+from execution.core._undo import undoes
+from execution.core.command import Command
 from execution.core.events import canonical
+from execution.core.identity import ARTICLE
 from execution.ports.alerts import Alert, Notifier
 from execution.store import pending, periodic_jobs, registry, token_replays
 from execution.store.connection import Connection
@@ -157,14 +161,21 @@ def _new_items(conn: Connection, tenant: str, after_ms: int) -> tuple[tuple[tupl
         conn, tenant, pending.ApprovalFilter(requested_after_ms=after_ms), PAGES_MAX - len(reviews)
     )
     pages = (
-        *((f"Review {each.review_id}", "reviews", each.review_id) for each in reviews),
-        *((f"Approve or reject {each}", "approvals", each) for each in commands),
+        *_numbered_pages("Review", "reviews", [each.review_id for each in reviews]),
+        *_numbered_pages("Approve or reject", "approvals", commands),
     )
     changes = (
         *(f"To review: {describe_change(conn, each.root_id)}" for each in reviews),
         *(f"To approve: {describe_change(conn, each)}" for each in commands),
     )
     return pages, changes
+
+
+def _numbered_pages(label: str, folder: str, ids: Sequence[str]) -> Iterator[tuple[str, ...]]:
+    """Several links are numbered in the order of their titles."""
+    for number, each in enumerate(ids, 1):
+        position = f" ({number} of {len(ids)})" if len(ids) > 1 else ""
+        yield label + position, folder, each
 
 
 def _interval_ms(conn: Connection, settings: Settings, name: str, now_ms: int) -> int:
@@ -178,12 +189,36 @@ def _interval_ms(conn: Connection, settings: Settings, name: str, now_ms: int) -
 
 
 def _format_group(conn: Connection, group: PendingGroup, settings: Settings) -> str:
-    example = registry.find(conn, group.example) if settings.team.is_shared else None
-    agent = agent_with_person(group.principal, person_of(example) if example else "")
-    proposed = f"{group.intent} on {group.site} by {agent} under {group.decision_id}"
-    about = proposed if group.example else f"on {group.site}"
-    since = format_timestamp(group.oldest_ms)
-    return f"{group.count} × {group.asked}: {about}, since {since}. {suggested_command(group, settings)}"
+    """Describe a group without any agent's text. A team gets only the alert's links, since laptops have no home."""
+    awaited = "approval" if group.asked == APPROVAL else f"a review ({_review_cause(group.asked)})"
+    line = f"{_describe_items(conn, group)}, waiting for {awaited} since {format_timestamp(group.oldest_ms)}."
+    return line if settings.team.is_shared else f"{line} Run {suggested_command(group, settings)}."
+
+
+def _review_cause(kind: str) -> str:
+    from execution.views._review_titles import REVIEW_TITLES
+
+    title = REVIEW_TITLES.get(kind, kind)
+    return title[0].lower() + title[1:]
+
+
+def _describe_items(conn: Connection, group: PendingGroup) -> str:
+    """Return, for example, `2 changes in shop for ann.claude-code`."""
+    plural = "" if group.count == 1 else "s"
+    example = registry.find(conn, group.example) if group.example else None
+    if example is None:
+        return f"{group.count} object{plural} in {group.site}"
+    agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix("operator:")
+    if is_group(example):
+        return f"{group.count} plan{plural} for {agent}"
+    noun = "undo request" if undoes(example) else "change"
+    return f"{group.count} {noun}{plural} in {_system_name(example)} for {agent}"
+
+
+def _system_name(root: Command) -> str:
+    if root.object_kind == ARTICLE:
+        return root.site
+    return root.object_kind if root.site == "default" else f"{root.object_kind} ({root.site})"
 
 
 def suggested_command(group: PendingGroup, settings: Settings) -> str:

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
+from contextlib import aclosing
 from typing import Final
 from urllib.parse import quote
 
 from mcp.client.auth import OAuthFlowError
 
 from adapters.transport.addresses import path_and_query
+from adapters.transport.http import HttpSystem
 from adapters.transport.network import NetworkSettings, is_certificate_error
+from adapters.transport.responses import NoReply, UnreadableResponse, parse_object
 from adapters.upstream.sign_ins import SignIn
+from capabilities import base64url
+from execution.core.quiescence import Bounds
 from server.exits import CommandFailed, ExitCode
 from server.transport._joined import origin_of
 from server.wrapping._browser import BrowserSignIn
@@ -40,6 +46,21 @@ class _JoinBrowser(BrowserSignIn):
                 "Leave this command running until they have confirmed it and you have connected your agent:"
             )
         super().show(url, instruction)
+
+
+async def is_invitation_refused(url: str, invitation: str, network: NetworkSettings) -> bool:
+    """Ask the server as the invitation's page does, without sending the secret. The sign-in reports other failures."""
+    origin = origin_of(url)
+    invitation_id = base64url.encode(hashlib.sha256(invitation.encode()).digest())
+    headers = {"Origin": origin, "Sec-Fetch-Site": "same-origin", "Content-Type": "application/x-www-form-urlencoded"}
+    async with aclosing(HttpSystem(origin, bounds=Bounds(), headers={}, network=network)) as console:
+        reply = await console.read("POST", "/join", f"invitation={invitation_id}".encode(), headers)
+    if isinstance(reply, NoReply):
+        return False
+    try:
+        return parse_object(reply.body).get("error") == "invitation_expired"
+    except UnreadableResponse:
+        return False
 
 
 async def sign_in_to_remit(url: str, invitation: str, client_name: str, network: NetworkSettings) -> SignIn:

@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import sqlite3
+import subprocess
 import sys
 from contextlib import ExitStack, closing
 
@@ -51,6 +52,21 @@ class Laptop:
         self.stack.callback(self.joining.stop)
         self.joining.wait_for(lambda: re.search(r"^https://\S+\n", log.read_text(), re.M))
         self.window.open(re.search(r"^https://\S+", log.read_text(), re.M)[0])
+
+    def remit(self, *words):
+        command = [sys.executable, "-m", "remit", *words]
+        options = {"env": self.env | {"COLUMNS": "500"}, "cwd": self.folder, "timeout": 120}
+        return subprocess.run(command, capture_output=True, text=True, check=False, **options)
+
+    def fails(self, *words):
+        done = self.remit(*words)
+        assert done.returncode != 0, done.stdout
+        return done.stdout + done.stderr
+
+    def diagnosis(self, *options):
+        (symptom,) = json.loads(self.remit("doctor", "--json", *options).stdout)["symptoms"]
+        assert symptom["subject"] == f"claude-code at {self.server.url}"
+        return symptom["code"]
 
     def create_passkey(self):
         self.window.click("#invited:not([hidden]) button")
@@ -145,6 +161,7 @@ async def finishes(client, command_id):
 async def check_renewals(server, ann, agent, *others):
     # An outage and a restart sign nobody out, and two processes renew from one file.
     server.stop()
+    assert (ann.diagnosis(), ann.diagnosis("--offline")) == ("server_unreachable", "sign_in_saved")
     ann.wake_up()
     before = ann.sign_in()
     await is_refused(agent, *credit_proposal(7), code="gateway_unreachable")
@@ -176,8 +193,8 @@ async def check_new_sign_ins(desk, ben, agent):
     ben.log_in()
     ben.connect()
     replaced = {"Authorization": f"Bearer {ben.sign_in()['access_token']}"}
-    ben.start_joining(ben.invitation)
-    ben.window.click("#resume:not([hidden]) a")
+    assert "was already used" in ben.fails(*shlex.split(ben.invitation)[1:])
+    ben.start_joining(re.sub(r"/join#[\w-]+", "", ben.invitation))
     ben.connect()
     with ben.server.http() as http:
         assert http.post("/mcp", json={}, headers=replaced).json()["error"]["data"]["code"] == "revoked"
@@ -188,6 +205,8 @@ async def check_new_sign_ins(desk, ben, agent):
 async def test_two_colleagues_join_approve_each_other_and_stay_signed_in_until_removed(team, shop):
     desk, server, ann, ben = team
     assert ann.sign_in_file.stat().st_mode & 0o077 == 0
+    assert ann.diagnosis() == "signed_in"
+    assert f"Open {server.url} in a browser" in ann.fails("ls")
     async with ann.client() as agent, ann.client() as second_window, ben.client() as bens_agent:
         assert "Customer One" in await succeeds(agent, *READ)
         command_id = await propose(agent, 5)
@@ -212,6 +231,7 @@ async def test_two_colleagues_join_approve_each_other_and_stay_signed_in_until_r
         ann.window.open(f"{server.url}/approvals/{command_id}")
         ann.log_in()
         ann.window.click("#allow-similar summary")
+        assert "remit people rules all" in ann.window.text("#allow-similar")
         ann.window.click("#allow-similar button")
         await finishes(bens_agent, command_id)
         await finishes(bens_agent, await propose(bens_agent, 200))
@@ -220,7 +240,9 @@ async def test_two_colleagues_join_approve_each_other_and_stay_signed_in_until_r
         await is_refused(agent, *READ, code="sign_in_needed")
         await is_refused(second_window, *credit_proposal(13), code="sign_in_needed")
         await succeeds(bens_agent, *READ)
+    assert ann.diagnosis() == "sign_in_needed"
     ann.window.open(server.url)
+    assert "Lost your passkey? Ask your administrator" in ann.window.text()
     ann.log_in()
     ann.window.find("#passkey-login .refused:not([hidden])")
     assert shop.execute("SELECT credit FROM customer").fetchall() == [(305,)]

@@ -107,8 +107,8 @@ async def test_pending_approvals_are_batched_into_one_alert_per_period(world: Wo
         (alert,) = await digest.claim_due_alerts(one, told_at)
         assert (alert.kind, alert.summary) == ("questions.open", "3 approvals or reviews waiting, 3 new")
         (line,) = alert.lines
-        assert "3 × APPROVAL" in line
-        assert PROPOSER.decision_id in line
+        assert line.startswith("3 changes in blog for writer, waiting for approval since ")
+        assert "Run `remit approve " in line
         await flood(world, 2, first=3)
         for worker in (one, two):
             assert await digest.claim_due_alerts(worker, told_at + PERIOD_MS - 1) == ()

@@ -178,8 +178,8 @@ async def test_orphan_review_appears_in_alerts_and_neglected_review_findings(wor
             lambda conn: find_stalled_work(conn, wanted, old_ms + 1, at.catalog.known_definitions)
         )
     assert alert.summary == "2 approvals or reviews waiting, 2 new"
-    assert alert.lines[0].startswith("1 × ORPHAN: on wordpress blog, since ")
-    assert alert.lines[0].endswith("`remit review ls --kind ORPHAN`")
+    assert alert.lines[0].startswith("1 object in wordpress blog, waiting for a review (object has no matching")
+    assert alert.lines[0].endswith("`remit review ls --kind ORPHAN`.")
     assert [(found.code, found.about) for found in left] == [("orphan", f"{post} on wordpress shop")]
     assert len(both) == 2
 

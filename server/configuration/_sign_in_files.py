@@ -1,0 +1,21 @@
+"""Lists the servers that this computer has joined, without loading an HTTP client."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+
+def saved_urls(folder: Path) -> dict[Path, str]:
+    """Return each sign-in file with its MCP endpoint, which is "" if the file is damaged."""
+    try:
+        return {file: _url_in(file) for file in sorted(folder.glob("*.json"))}
+    except OSError:
+        return {}
+
+
+def _url_in(file: Path) -> str:
+    try:
+        return str(json.loads(file.read_bytes())["url"])
+    except (OSError, ValueError, LookupError, TypeError):
+        return ""
