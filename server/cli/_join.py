@@ -123,9 +123,10 @@ def _network_settings(ca: Path | None, proxy: str | None) -> NetworkSettings:
 
 def _sign_in_file(url: str, host: McpHost) -> Path:
     """Return the file for this server and client, after creating its folder."""
-    from server.configuration.loader import _sign_in_folder
+    from server.configuration._sign_in_files import SIGN_INS_FOLDER
+    from server.configuration.loader import state_folder
 
-    folder = _sign_in_folder()
+    folder = state_folder() / SIGN_INS_FOLDER
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     return folder / f"{host.value}-{hashlib.sha256(url.encode()).hexdigest()[:12]}.json"
 

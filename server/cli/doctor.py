@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -49,7 +50,7 @@ def doctor(
     Also says whether the agent can get around Remit. Exits with 1 if a problem is found.
     """
     from server.cli._isolation_advice import with_isolation_steps
-    from server.configuration.loader import _joined_servers, existing_home
+    from server.configuration.loader import existing_home
     from server.doctor import run_checks
     from server.doctor._bypasses import WAYS, summarize
     from server.observability.logs import start_logging
@@ -67,6 +68,16 @@ def doctor(
     document = report.document() | ways | {"verdict": verdict}
     Output(as_json).show(document, *_render_report(report), text_line(f"\n{verdict}", "bold"))
     raise typer.Exit(ExitCode.OK if report.ok else ExitCode.FAILED)
+
+
+def _joined_servers(home: Path | None) -> dict[Path, str]:
+    """Return the files that `remit join` saved, with their URLs, if the user has no home and has named none."""
+    from server.configuration._sign_in_files import saved_urls
+    from server.configuration.loader import HOME_VARIABLE, environment_variable, existing_home, state_folder
+
+    if home or environment_variable(HOME_VARIABLE) or os.path.lexists(existing_home(None)):
+        return {}
+    return saved_urls(state_folder())
 
 
 def _check_joined_computer(urls: dict[Path, str], output: Output, *, offline: bool) -> ExitCode:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from typing import Final
+
+SIGN_INS_FOLDER: Final = "remit/sign-ins"
 
 
-def saved_urls(folder: Path) -> dict[Path, str]:
+def saved_urls(state_folder: Path) -> dict[Path, str]:
     """Return each sign-in file with its MCP endpoint, which is "" if the file is damaged."""
     try:
-        return {file: _url_in(file) for file in sorted(folder.glob("*.json"))}
+        return {file: _url_in(file) for file in sorted((state_folder / SIGN_INS_FOLDER).glob("*.json"))}
     except OSError:
         return {}
 

@@ -301,17 +301,16 @@ def existing_home(option: Path | None) -> Path:
     return known[0] if known else home
 
 
-def _sign_in_folder() -> Path:
-    return state_folder() / "remit/sign-ins"
-
-
-def _joined_servers(option: Path | None) -> dict[Path, str]:
-    """Return the files that `remit join` saved, with their URLs, if the user has no home and has named none."""
-    if option or environment_variable(HOME_VARIABLE) or os.path.lexists(existing_home(None)):
-        return {}
+def _refuse_if_joined() -> None:
+    """Name the team's server, so that someone who has joined one is not told to create a home."""
     from server.configuration._sign_in_files import saved_urls
 
-    return saved_urls(_sign_in_folder())
+    if servers := sorted({url.removesuffix("/mcp") for url in saved_urls(state_folder()).values() if url}):
+        fix = (
+            f"Open {' or '.join(servers)} in a browser, or run this command on the server. "
+            "`remit doctor` checks your sign-in."
+        )
+        raise ConfigError("No Remit home", "this computer only connects to your team's server", fix)
 
 
 def _remember_home(home: Path) -> None:
@@ -334,12 +333,8 @@ def load_config(
 ) -> Config:
     """Load the home's configuration and apply command-line overrides. Raises ConfigError."""
     home = existing_home(option)
-    if servers := sorted({url.removesuffix("/mcp") for url in _joined_servers(option).values() if url}):
-        fix = (
-            f"Open {' or '.join(servers)} in a browser, or run this command on the server. "
-            "`remit doctor` checks your sign-in."
-        )
-        raise ConfigError("No Remit home", "this computer only connects to your team's server", fix)
+    if not (option or environment_variable(HOME_VARIABLE) or os.path.lexists(home)):
+        _refuse_if_joined()
     if moved := _isolation.former_home(home):
         fix = f"Use its console, or put `sudo {moved.admin}` in place of `remit` and leave out --home."
         raise ConfigError(str(home), f"this home was moved to the account {moved.account}", fix)

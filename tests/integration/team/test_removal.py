@@ -1,11 +1,16 @@
 """`remit people remove` ends everything that acts for a person, while the server keeps running."""
 
+import sqlite3
+from contextlib import closing
+
 import pytest
 
 from execution.store import schema
 from execution.store.errors import StoreError
 from server.admin._team import removal
+from tests.connectors import call
 from tests.integration.team.conftest import PEOPLE, editing, in_both, rename, running_team
+from tests.integration.world import eventually
 
 QUERY = "SELECT name FROM customer"
 
@@ -50,6 +55,26 @@ async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing
     assert "code" not in await (await team.agent("ann.codex")).read("shop_sql", sql=QUERY)
     assert team.names() == team.names("crm") == ["a", "b", "c"]
     await team.run("verify")
+
+
+async def test_removal_stops_a_running_plan_before_its_next_call(team):
+    agent = await team.agent("ann.codex")
+    plan = await agent.plan(*in_both("x"), call("shop_sql", **rename("y", 2)))
+
+    async def has_started():
+        return team.names()[0] == "x"
+
+    async def has_stopped():
+        return (await team.at.status.view(plan["command_id"])).done
+
+    with closing(sqlite3.connect(team.desk.home.parent / "crm.db")) as crm:
+        crm.execute("BEGIN IMMEDIATE")  # delays the second call
+        assert await team.approve("ben", plan) is None
+        await eventually(has_started, "the first call")
+        assert (await team.run("people", "remove", "ann")).document["ended"]["proposals"] == [plan["command_id"]]
+    await eventually(has_stopped, "the end of the plan")
+    assert (await team.at.status.view(plan["command_id"])).ending == "cancelled"
+    assert team.names()[1] == "b"
 
 
 async def test_a_colleague_can_undo_a_removed_persons_change(team):
