@@ -9,10 +9,12 @@ import pytest
 
 from adapters._database import markers
 from adapters._database.connection.session import Session
+from adapters._database.mysql import catalog_procedure
 from adapters._database.mysql.row_writer import RowWriter
 from adapters._database.mysql.session import PINNED
 from execution.api.model import Rejected, Unavailable
 from tests.connectors import connected
+from tests.database.conftest import MYSQL_PRODUCTS
 from tests.database.test_write_cases import TOOL, home_for
 from tests.database.writing import Writer, arguments, numbers
 from tests.sampling import sampled
@@ -147,6 +149,9 @@ async def test_rows_that_differ_only_in_case_are_told_apart(my):
     )
     await writer.round_trip("UPDATE login SET name = LOWER(name)")
     await writer.run("DELETE FROM log WHERE HEX(s) = 'E4' LIMIT 1")
+    assert my.read("SELECT s FROM log") == [("Ä",), ("ä",)]
+    my.sql("INSERT INTO log VALUES ('ä', 0.1), ('z', 0.1)")
+    await writer.run(("DELETE FROM log ORDER BY s = 'z' DESC, HEX(s) DESC LIMIT 2", 2))
     assert my.read("SELECT s FROM log") == [("Ä",), ("ä",)]
 
 
@@ -337,3 +342,42 @@ async def test_saved_rows_can_span_several_rows_of_the_marker_table(my, monkeypa
     assert my.read(f"SELECT max(length(payload)), count(*) > 3 FROM {writer.client.settings.location.marker[1]}") == [
         (100, 1)
     ]
+
+
+@pytest.mark.parametrize("my", MYSQL_PRODUCTS[1:], indirect=True)  # MySQL returns such a value whole
+async def test_a_cascaded_value_beyond_the_packet_limit_is_not_saved_as_null(my):
+    writer = Writer(
+        my,
+        f"""{ACCOUNTS} CREATE TABLE file (id int PRIMARY KEY, content longblob,
+          FOREIGN KEY (id) REFERENCES account (id) ON DELETE CASCADE);
+        INSERT INTO file VALUES (1, REPEAT('x', @@max_allowed_packet DIV 2 + 1))""",
+    )
+    with pytest.raises(Rejected) as refusal:
+        await writer.propose("DELETE FROM account WHERE id = 1")
+    assert "max_allowed_packet" in refusal.value.message
+
+
+async def test_rows_that_the_page_could_not_list_are_written_and_no_stale_value_is_reported(my):
+    writer = Writer(my, "CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, n int)")
+    written = await writer.run("INSERT INTO t (n) VALUES (5)", "UPDATE t SET n = n + id WHERE id > 0")
+    assert "rows are unknown" in written.preview.warning
+    assert my.read("SELECT * FROM t") == [(1, 6)]
+    assert written.result.output["first_rows"][0]["values"] == {"id": 1}
+
+
+async def test_a_deletion_by_a_routine_that_remit_cannot_read_is_noticed(my):
+    writer = Writer(
+        my,
+        f"""{ACCOUNTS} CREATE TABLE tag (id int PRIMARY KEY); INSERT INTO tag VALUES (2);
+        CREATE PROCEDURE tidy(which int) DELETE FROM tag WHERE id = which;
+        CREATE TRIGGER tidied AFTER UPDATE ON account FOR EACH ROW CALL tidy(NEW.id)""",
+    )
+    settings = writer.client.settings
+    procedure = catalog_procedure.procedure_name(settings)
+    owned = catalog_procedure.create_statement(settings).replace("CREATE", f"CREATE DEFINER = {my.owner}", 1)
+    my.sql(f"DROP PROCEDURE {procedure}; {owned}")
+    my.sql(f"GRANT EXECUTE ON PROCEDURE {procedure} TO {settings.reader}, {settings.writer}")
+    written = await writer.run(CREDIT)
+    assert "may have changed rows of tables behind" in written.result.notice
+    assert "may have left changes" in (await written.undo()).result.notice
+    assert (await writer.refused(writer.run("UPDATE account SET balance = 0 WHERE id = 2"))).code == "not_undoable"

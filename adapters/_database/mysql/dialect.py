@@ -27,6 +27,7 @@ _VARYING_FUNCTIONS: Final = RANDOM_FUNCTIONS.union(
 _VARYING_WORDS: Final = CLOCK_WORDS.union(
     ("localtime", "localtimestamp", "utc_date", "utc_time", "utc_timestamp", "current_user", "current_role")
 )
+_TOO_LARGE: Final = b"\xfe"
 
 
 class MysqlDialect(Dialect):
@@ -60,7 +61,9 @@ class MysqlDialect(Dialect):
         return " FOR UPDATE"
 
     def read(self, sql: str, column: Column) -> str:
-        return f"CAST({type_of(column).stored_text(sql)} AS BINARY)"
+        # A function whose result exceeds max_allowed_packet returns NULL, which an undo would then write back.
+        fallback = f"IF(LENGTH({sql}) >= 0, X'{_TOO_LARGE.hex()}', NULL)"
+        return f"COALESCE(CAST({type_of(column).stored_text(sql)} AS BINARY), {fallback})"
 
     def read_assigned(self, sql: str, column: Column) -> str:
         return f"CAST({type_of(column).text(self.assigned(sql, column))} AS BINARY)"
@@ -68,6 +71,9 @@ class MysqlDialect(Dialect):
     def decode(self, value: Any) -> Stored:
         if value is None or isinstance(value, str):
             return value
+        if value == _TOO_LARGE:
+            problem = "A row holds a value that Remit cannot read within the server's max_allowed_packet."
+            raise Rejected("invalid_value", f"{problem} The operator can raise that to over twice the row's size.")
         try:
             return bytes(value).decode()
         except UnicodeDecodeError:

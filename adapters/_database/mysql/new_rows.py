@@ -69,7 +69,7 @@ class Inserter:
         uses_row = any(dialect.column(self._table, each) for each in text.names - text.calls)
         if not (text and is_evaluable) or uses_row or column.is_serial or column.is_generated:
             return Unknown("default")
-        result = await self._session.run(f"SELECT {dialect.read(dialect.assigned(column.default, column), column)}")
+        result = await self._session.run(f"SELECT {dialect.read_assigned(column.default, column)}")
         return dialect.decode(result.rows[0][0])
 
     async def _insert_and_search(self, row: Row) -> Row:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import Row, RowChange, Unknown, Value, pick
+from adapters._database.rows.changes import Row, RowChange, Unknown, Value, known, pick
 from adapters._database.rows.dialect import column_list
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
@@ -19,6 +19,7 @@ from remit import Rejected
 _BATCH_ROWS_MAX: Final = 200
 _BATCH_CHARS_MAX: Final = 2**18
 _ALWAYS_ACCEPTED_BYTES: Final = 2**20
+_INDEXED_TYPES: Final = ("tinyint", "smallint", "mediumint", "int", "bigint", "char", "varchar", "binary")
 
 
 def batches(changes: Iterable[RowChange]) -> Iterator[list[RowChange]]:
@@ -26,7 +27,10 @@ def batches(changes: Iterable[RowChange]) -> Iterator[list[RowChange]]:
     batch: list[RowChange] = []
     chars = 0
     for change in changes:
-        size = sum(len(value) for value in pick(change.row, change.written) if isinstance(value, str))
+        searched = {} if change.table.key else change.before or {}
+        size = sum(
+            len(value) for value in (*pick(change.row, change.written), *searched.values()) if isinstance(value, str)
+        )
         is_full = len(batch) == _BATCH_ROWS_MAX or chars + size > _BATCH_CHARS_MAX
         if batch and (is_full or (change.action, change.written) != (batch[0].action, batch[0].written)):
             yield batch
@@ -52,16 +56,18 @@ class RowWriter:
 
     async def update(self, changes: Sequence[RowChange]) -> None:
         """Assign the written columns."""
-        if len(changes) > 1 and self._needs_single_updates(changes):
+        rows = [change.before or {} for change in changes]
+        if len(changes) > 1 and (self._needs_single_updates(changes) or await self._have_other_copies(rows)):
             for change in changes:
                 await self.update([change])
             return
         assignments = ", ".join(f"{quoted(name)} = {self._new_value(name, changes)}" for name in changes[0].written)
-        await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", [each.before or {} for each in changes])
+        await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", rows)
 
     async def delete(self, rows: Sequence[Row]) -> None:
         """Delete rows. If they can refer to each other, they go in the given order."""
-        if self._key and not any(key.parent == key.child for key in self.table.references):
+        is_tree = any(key.parent == key.child for key in self.table.references)
+        if not (is_tree or await self._have_other_copies(rows)):
             await self._run_on(f"DELETE FROM {self.table.sql}", rows)
             return
         for row in rows:
@@ -70,17 +76,33 @@ class RowWriter:
     def has_values(self, row: Row) -> str:
         """Return the condition that a row has the same bytes as this one in each column whose value is known."""
         read = self.source.dialect.read
-        indexed = {name for key in self.table.references for name in key.columns}
-        conditions = []
+        conditions = self._narrowing([row])
         for name, value in row.items():
             column = self.table.columns[name]
             if value is None:
                 conditions.append(f"{quoted(name)} IS NULL")
             elif isinstance(value, str):
                 conditions.append(f"HEX({read(quoted(name), column)}) = '{value.encode().hex().upper()}'")
-                if name in indexed or column.base.endswith(("int", "char")):  # lets the server use an index
-                    conditions.append(f"{quoted(name)} = {self._literal(name, value)}")
         return " AND ".join(conditions) or "TRUE"
+
+    def _equals_one_of(self, rows: Sequence[Row]) -> str:
+        return " AND ".join([*self._narrowing(rows), f"({' OR '.join(map(self.has_values, rows))})"])
+
+    def _narrowing(self, rows: Sequence[Row]) -> list[str]:
+        """Return cheap conditions that all these rows meet, and for which the server can use an index."""
+        conditions = []
+        for name in rows[0]:
+            values = known(row[name] for row in rows)
+            if values and self.table.columns[name].base in _INDEXED_TYPES:
+                conditions.append(f"{quoted(name)} IN ({', '.join(self._literal(name, each) for each in set(values))})")
+        return conditions
+
+    async def _have_other_copies(self, rows: Sequence[Row]) -> bool:
+        """Whether one condition for several rows without a key would also match identical rows that must stay."""
+        if self._key or len(rows) == 1:
+            return False
+        query = f"SELECT 1 FROM {self.table.sql} WHERE {self._equals_one_of(rows)} LIMIT {len(rows) + 1}"
+        return await self._run(query) != len(rows)
 
     @property
     def _key(self) -> tuple[str, ...]:
@@ -90,7 +112,9 @@ class RowWriter:
         """The server checks unique and foreign keys after each row, so the order of the rows matters for those."""
         written = changes[0].written
         keys = (self._key, *self.table.uniques.values(), *(key.parent_columns for key in self.table.referenced_by))
-        if not self._key or self.table.expression_indexes or any(name in key for key in keys for name in written):
+        if not self._key and len({pick(change.row, written) for change in changes}) > 1:
+            return True
+        if self.table.expression_indexes or any(name in key for key in keys for name in written):
             return True
         return any(isinstance(value, Unknown) for change in changes for value in pick(change.row, written))
 
@@ -123,8 +147,8 @@ class RowWriter:
             count = await self._run(f"{statement} WHERE {self._has_keys(rows)}")
             is_expected = count <= len(rows)
         else:
-            (row,) = rows
-            is_expected = await self._run(f"{statement} WHERE {self.has_values(row)} LIMIT 1") == 1
+            count = await self._run(f"{statement} WHERE {self._equals_one_of(rows)} LIMIT {len(rows)}")
+            is_expected = count == len(rows)
         if not is_expected:
             message = f"The database matched other rows of {self.table.label}, so the transaction was rolled back."
             raise Rejected("outcome_differs", message)

@@ -186,9 +186,12 @@ def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, 
     """Tell the agent the stored values of the first rows, which include generated keys."""
     rows = []
     own = [change for step in steps for change in step if not change.cause]
+    unlisted = {effect.table for effect in found.effects if effect.mode is not Mode.LISTED}
     for change in own[:_OUTPUT_ROWS_MAX]:
         table = change.table
         names = table.visible if change.before is None else (*table.visible_key, *change.written)
+        if table in unlisted:  # such a statement may have changed the other values again
+            names = table.visible_key
         values = {
             name: display.shown(found.dialect, table, name, change.row[name], _OUTPUT_CHARS_MAX)
             for name in names
