@@ -14,9 +14,8 @@ from adapters._database.mysql.row_writer import RowWriter, batches
 from adapters._database.mysql.session import SQL_MODE, MysqlSession
 from adapters._database.rows.cascades import BLOCKING, Cascade
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import Row, RowChange, by_table, known, pick
+from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, by_table, known, pick
 from adapters._database.undo.restorer import Restorer
-from adapters._database.undo.saved_rows import CHANGED_SINCE
 from remit import Rejected
 
 _UNDO_MODE: Final = f"{SQL_MODE},ALLOW_INVALID_DATES"

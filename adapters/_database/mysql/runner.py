@@ -46,7 +46,7 @@ class MysqlRunner(StatementRunner):
             raise Rejected(CHANGED, NOT_APPROVED)
         own = [change for change in actual.changes if not change.cause]
         inserter = Inserter(self.source, effect.table)
-        written = []
+        written: list[RowChange] = []
         for batch in batches(own):
             written += await self._write(effect, batch, inserter)
         return await self._read_back(effect, [*written, *(change for change in actual.changes if change.cause)])

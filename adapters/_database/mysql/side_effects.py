@@ -82,8 +82,8 @@ class MysqlMonitor(Monitor):
 
 async def _handler_counts(session: Session) -> Counter[Action]:
     """Return the session's updated and deleted rows. Its count of inserted rows includes the work of queries."""
-    values = dict((await session.run("SHOW SESSION STATUS LIKE 'Handler%'")).rows)
-    return Counter[Action](update=int(values["Handler_update"]), delete=int(values["Handler_delete"]))
+    values: dict[str, str] = dict((await session.run("SHOW SESSION STATUS LIKE 'Handler%'")).rows)
+    return Counter[Action]({"update": int(values["Handler_update"]), "delete": int(values["Handler_delete"])})
 
 
 def _own_counts(listed: Sequence[RowChange]) -> Counter[Action]:
@@ -104,7 +104,7 @@ def _with_unseen_deletions(effects: list[TableEffect], reach: TriggerWrites, cou
     """Charge deletions that no comparison has found to the first table in which they can be."""
     for index, effect in enumerate(effects):
         if count > 0 and effect.may_have_more and "delete" in reach.tables[effect.table]:
-            charged = replace(effect, counts=effect.counts + Counter[Action](delete=count))
+            charged = replace(effect, counts=effect.counts + Counter[Action]({"delete": count}))
             return [*effects[:index], charged, *effects[index + 1 :]]
     return effects
 

@@ -51,7 +51,9 @@ class TableComparison:
         gone, added = differences
         if not table.key:
             updated = min(gone.total(), added.total()) if "update" in actions else 0
-            counts = Counter[Action](insert=added.total() - updated, update=updated, delete=gone.total() - updated)
+            counts = Counter[Action](
+                {"insert": added.total() - updated, "update": updated, "delete": gone.total() - updated}
+            )
             return TableEffect(table, +counts, may_have_more=is_large)
         keys = [self.writer.decode(table.key, each) for each in (*gone, *added)]
         before = await self.committed.by_key(table, keys)
