@@ -1,4 +1,8 @@
-"""The database connector: reads, and previewed writes with an undo, on PostgreSQL and SQLite."""
+"""The database connector: reads, and previewed writes with an undo.
+
+A change passes through `statement`, `preview`, `review`, `write` and `undo`. Each database has a folder for what
+differs, which shared code reaches through `parts`.
+"""
 
 from __future__ import annotations
 

@@ -11,7 +11,6 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 from adapters._database.parts import Part
 from remit import Secret
 
-SQLITE_SCHEMA: Final = "main"
 MARKER_TABLE: Final = "remit_writes"
 PASSWORD_IN_URL: Final = "url must not contain a password; use reader_password_file and writer_password_file"  # noqa: S105 - a message
 POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")

@@ -10,7 +10,8 @@ from typing import Final, Self
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Row, Session
 from adapters._database.rows.catalog import Catalog, Check, Column, ExpressionIndex, ForeignKey, Name, Table, Trigger
-from adapters._database.settings import SQLITE_SCHEMA, quoted
+from adapters._database.settings import quoted
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.statement.clauses import ACTIONS
 from adapters._database.statement.routine_code import tokens_of
 from adapters._database.statement.text import Fragment, fold, tokenize

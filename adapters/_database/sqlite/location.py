@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Final
 
-from adapters._database.settings import MARKER_TABLE, SQLITE_SCHEMA, Location
+from adapters._database.settings import MARKER_TABLE, Location
+
+SQLITE_SCHEMA: Final = "main"
 
 
 class SqliteLocation(Location):

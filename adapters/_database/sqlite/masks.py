@@ -11,8 +11,9 @@ from functools import partial
 from adapters._database.connection.session import Session
 from adapters._database.privacy.column_types import types_by_table
 from adapters._database.privacy.masks import DIGITS, KEY_ROW, PREFIX, MaskedQuery, Masks
-from adapters._database.settings import SQLITE_SCHEMA, quoted
+from adapters._database.settings import quoted
 from adapters._database.sqlite.column_types import SQLITE_TYPES
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.statement.text import tokenize
 from remit import Rejected

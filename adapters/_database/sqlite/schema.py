@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from adapters._database.connection.session import Session
 from adapters._database.reads.schema import Schema, with_masks
-from adapters._database.settings import SQLITE_SCHEMA
 from adapters._database.sqlite.column_types import SQLITE_TABLES
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 
 _DETAILS: Final = "SELECT type, name, sql FROM sqlite_master WHERE tbl_name = ?1 COLLATE NOCASE AND sql NOT NULL"
 

@@ -9,8 +9,9 @@ from contextlib import suppress
 from adapters._database.connection.session import Session
 from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.privacy.screening import Drift, SecretColumns, unreviewed_secrets
-from adapters._database.settings import SQLITE_SCHEMA, Settings
+from adapters._database.settings import Settings
 from adapters._database.sqlite.column_types import SQLITE_TYPES
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.statement.text import tokenize
 from remit import Rejected

@@ -15,7 +15,8 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import NullPool
 
 from adapters._database.connection.session import Row, Rows, Session
-from adapters._database.settings import MARKER_TABLE, SQLITE_SCHEMA, Settings
+from adapters._database.settings import MARKER_TABLE, Settings
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 from remit import Rejected, Unavailable
 
 _STEPS_PER_CHECK: Final = 20_000

@@ -8,10 +8,10 @@ from contextlib import suppress
 from typing import Final
 
 from adapters._database.privacy.column_types import types_by_table
-from adapters._database.settings import SQLITE_SCHEMA
 from adapters._database.setup.copies import DataFlow, copying_trigger, tables_by_name
 from adapters._database.setup.survey import Relation
 from adapters._database.sqlite.column_types import SQLITE_TABLES, SQLITE_TYPES
+from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.statement.text import tokenize
 
 _SHADOW_SUFFIXES: Final = ("content", "data", "idx", "docsize", "segments", "segdir", "node")
