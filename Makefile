@@ -60,10 +60,10 @@ test-all: $(VENV)/.dev ## run both suites
 
 test-full: $(VENV)/.dev ## run both suites without sampling, and all PostgreSQL tests on the current release too (takes hours)
 	$(FULL) $(TESTS)
-	TEST_POSTGRESQL=current $(FULL) -m services $(TESTS) $(ALL_POSTGRESQL_TESTS)
+	TEST_POSTGRESQL=current $(FULL) -m services -k "not mysql and not mariadb" $(TESTS) $(ALL_POSTGRESQL_TESTS)
 
 test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the database connector's SQL on the current PostgreSQL (needs `make services`)
-	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services $(TESTS) $(POSTGRESQL_TESTS)
+	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services -k "not mysql and not mariadb" $(TESTS) $(POSTGRESQL_TESTS)
 
 check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/ruff format --check .

@@ -15,7 +15,7 @@ import pytest
 from execution.api.model import Unavailable
 from tests.connectors import ConnectorAgent, connected
 from tests.database.beds import MysqlBed, PostgresqlBed
-from tests.database.conftest import MYSQL_PRODUCTS, on_all_databases
+from tests.database.conftest import ALL_DATABASES, MYSQL_PRODUCTS, on_all_databases
 from tests.database.killed_call import apply_and_die
 from tests.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
 from tests.database.test_write_cases import TOOL, home_for, shop
@@ -106,7 +106,7 @@ async def test_a_server_killed_at_any_point_leaves_one_effect_or_none():
             await pg.aclose()
 
 
-@pytest.mark.parametrize("product", MYSQL_PRODUCTS)
+@pytest.mark.parametrize("product", MYSQL_PRODUCTS if IS_THOROUGH else MYSQL_PRODUCTS[1:])
 async def test_a_mysql_server_killed_at_any_point_leaves_one_effect_or_none(product):
     with private_server(product) as server:
 
@@ -159,7 +159,7 @@ async def test_a_lost_response_needs_no_person(db, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("points", [(AFTER_COMMIT, BEFORE_COMMIT), *[(BEFORE_COMMIT, AFTER_COMMIT)] * IS_THOROUGH])
-@on_all_databases
+@pytest.mark.parametrize("db", ALL_DATABASES if IS_THOROUGH else ALL_DATABASES[:2], indirect=True)
 async def test_a_killed_worker_leaves_one_row_and_the_undo_works(db, tmp_path, points):
     db.sql(SHOP)
     desk = await asyncio.to_thread(home_for, db, tmp_path)
