@@ -224,7 +224,9 @@ async def play(db, writer, texts, before_write, before_undo, added_column, delet
     try:
         proposed = await propose_with_right_counts(writer, texts)
     except Rejected as error:
-        if not is_refused_by_database(db, texts):
+        # If a new row conflicts with two rows, MySQL updates either, and Remit refuses on purpose.
+        is_ambiguous = error.code == "ambiguous_update" and "conflicts with two rows" in error.message
+        if not (is_ambiguous or is_refused_by_database(db, texts)):
             raise AssertionError(error.message) from error
         return "refused in the preview"
     assert read(db) == start
