@@ -212,6 +212,9 @@ async def undo_after_migration(db, proposed, table, condition):
 
 
 def is_refused_by_database(db, texts):
+    if db.is_mysql:  # Remit chooses all rows first. In the server's own DELETE, a cascade can change which ones match.
+        chosen = r"DELETE FROM \1 WHERE id IN (SELECT id FROM (SELECT id FROM \1 \2 LIMIT 1000) AS c) ORDER BY id"
+        texts = [re.sub(r"DELETE FROM (\w+) (.*)", chosen, sql) for sql in texts]
     try:
         db.sql(f"BEGIN; {'; '.join(texts)}; ROLLBACK")
     except FAILURES:
