@@ -153,6 +153,7 @@ _NOT_KEPT: Final = {
     "protected": "The draft's password was changed. It applies to that draft's post only.",
 }
 LOSS_HEADING: Final = "May be lost for good"
+_WARNING_HEADING: Final = "Check before approving"
 _LISTED_DIFF_CHARS_MAX: Final = 2_000
 _MAY_REPLACE: Final = re.compile(r"write|update|replace|save|edit|patch|upload|modify|(?<![a-z])(put|set)(?![a-z])")
 """Words in the name of a tool that probably overwrites something."""
@@ -472,8 +473,7 @@ class CustomApprovalScreen(RequestScreen):
             shown = {"id": check, **result["data"], "data": result["data"]}
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
             found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
-        outlooks = (result["data"].get(OUTLOOK_FIELD, "{}") for result in self.subject["facts"].values())
-        has_undo = any(json.loads(each).get("kind") == Reversibility.UNDOABLE for each in outlooks)
+        has_undo = any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
         found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in self.subject["steps"]]
         for saga in self.subject.get("nested_sagas", ()):
             found[f"Nested saga {saga['name']}"] = _fact_rows(saga, ("name",))
@@ -482,7 +482,8 @@ class CustomApprovalScreen(RequestScreen):
     def cautions(self) -> dict[str, list[str]]:
         found, arguments = {}, _exact_rows(self.subject["arguments"])
         if losses := self.possible_losses():
-            found[LOSS_HEADING] = losses
+            warned = (result["data"] for result in self.subject["facts"].values() if WARNING_FIELD in result["data"])
+            found[_WARNING_HEADING if all(map(_is_undoable, warned)) else LOSS_HEADING] = losses
         earlier = self.saga.root.repeat_of
         never_ran = {each.command_id for each in self.recent if each.answers.executed == "no" and not each.repeat_of}
         if earlier and earlier not in never_ran:
@@ -511,6 +512,10 @@ def missing_diff_note(intent: str, arguments: Mapping[str, Any]) -> str:
         "Remit cannot show what this replaces, or whether it exists. "
         "If someone changes it before the call runs, their change may be overwritten."
     )
+
+
+def _is_undoable(data: Mapping[str, Any]) -> bool:
+    return bool(json.loads(data.get(OUTLOOK_FIELD, "{}")).get("kind") == Reversibility.UNDOABLE)
 
 
 def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

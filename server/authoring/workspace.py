@@ -40,11 +40,9 @@ def usage_error(message: str, fix: str) -> CommandFailed:
 def check_name(name: str) -> None:
     """Raise CommandFailed unless an intent can have this name."""
     if not re.fullmatch(r"[a-z][a-z0-9_]{2,30}", name):
-        raise usage_error(
-            f'Invalid intent name "{name}".', "Use 3 to 31 characters from a-z, 0-9 and _, with a letter first."
-        )
+        raise usage_error(f'Invalid name "{name}".', "Use 3 to 31 characters from a-z, 0-9 and _, with a letter first.")
     if name in RESERVED_INTENTS:
-        raise usage_error(f'The intent name "{name}" is reserved.', "Choose another.")
+        raise usage_error(f'The name "{name}" is reserved.', "Choose another.")
 
 
 def check_address(option: str, url: str) -> None:

@@ -89,10 +89,11 @@ def _line_above(output: Mapping[str, Any], line: dict[str, Any]) -> dict[str, An
     steps = {name: each for name, each in line.pop("untrusted", {}).get("results", {}).items() if name != "call"}
     line |= {"untrusted": {"results": steps}} if steps else {}
     line["note"] = " ".join(filter(None, (line.get("note"), output.get("note"), _FROM_TOOL)))
+    kept = {"done": line["done"]} if line.get("state") == State.FAILED and "done" in line else {}
     for name in _DISPENSABLE:
         if len(json.dumps(text_block(line).text, ensure_ascii=False).encode()) > ADDED_BYTES_MAX - _FRAME_BYTES:
             line.pop(name, None)
-    return line
+    return line | kept
 
 
 def _own_content(output: Mapping[str, Any], attached: Iterator[ContentBlock]) -> Iterator[ContentBlock]:

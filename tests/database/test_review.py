@@ -7,6 +7,7 @@ import json
 
 import pytest
 
+from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.review.differences import json_difference
 from adapters._database.rows.geometry import as_coordinates
 from tests.connectors import call, connected
@@ -79,6 +80,44 @@ async def test_many_rows_are_summed_up_with_the_exceptions_first(db):
 
 
 @on_all_databases
+async def test_prices_that_round_to_their_old_value_are_counted_apart(db):
+    writer = Writer(
+        db,
+        f"""CREATE TABLE t (id integer PRIMARY KEY, price numeric(8, 2));
+        {numbers(3000)} INSERT INTO t SELECT i, i / 100.0 FROM n""",
+    )
+    for count in (100, 3000):
+        proposed = await writer.propose((f"UPDATE t SET price = round(price * 1.075, 2) WHERE id <= {count}", count))
+        assert proposed.preview.changes.summary == (
+            "price keeps its value in 6 rows of t.",
+            f"price rises by 7.5% before rounding in {count - 6:,} rows of t.",
+        )
+        assert not any(each.caution for each in proposed.changes)
+
+
+async def test_a_row_does_not_get_the_owner_of_its_parent_in_the_same_table(lite):
+    notes = """CREATE TABLE note (id integer PRIMARY KEY, up integer REFERENCES note, who integer REFERENCES customer);
+        INSERT INTO note VALUES (1, NULL, 41), (2, 1, 14)"""
+    proposed = await Writer(lite, STORE + notes).propose("DELETE FROM note WHERE id = 2")
+    assert proposed.changes[0].name == "note 2 of customer 14 (Bob Roy)"
+
+
+async def test_a_warning_on_a_change_that_can_be_undone_claims_no_loss(lite, tmp_path):
+    lite.sql(STORE)
+    desk = await asyncio.to_thread(home_for, lite, tmp_path, **hiding(lite, "customer.email"))
+    async with connected(desk) as agent:
+        status = await agent.propose(TOOL, arguments("UPDATE customer SET email = 'x' WHERE id = 14"))
+        shown = (await desk.asks("approve", status["command_id"], "--show", as_json=False)).stdout
+    assert "Check before approving" in shown
+    assert "lost for good" not in shown
+
+
+def test_a_count_is_not_personal_data():
+    assert not looks_personal("num_orders_as_shipping_address", "int unsigned")
+    assert looks_personal("num_telephone", "bigint")
+
+
+@on_all_databases
 async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db, monkeypatch):
     monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(db, STORE)
@@ -121,6 +160,7 @@ async def test_json_shows_its_changed_keys_and_a_long_text_its_changed_words(db)
     [
         ('{"a": 1}', '{"a": true}', {"j.a": 1}, {"j.a": True}),
         ('{"a.b": null}', "{}", {'j["a.b"]': None}, {}),
+        ("{}", '{"d": 1.10}', {}, {"j.d": 1.1}),
         ("[1, 2, 3]", "[1, 3]", {"j[1]": 2}, {}),
         ("[0.1]", "[0.10000000000000000001]", {"j[0]": 0.1}, {"j[0]": "0.10000000000000000001"}),
     ],

@@ -1,6 +1,7 @@
 """`remit wrap` on MySQL and MariaDB, where it differs from the other databases."""
 
 import asyncio
+import re
 import subprocess
 
 import pytest
@@ -160,7 +161,30 @@ async def test_masks_ignore_case_need_no_key_and_keep_values_out_of_errors(my, d
     assert key[:16] not in str(told)
     my.sql(f"DELETE FROM {prefix}_writes")
     assert (await refusal(client, "SELECT email FROM a")).code == "mask_broken"
-    assert "mask_broken" in await doctors_warnings(desk)
+    assert str((await doctors_warnings(desk))["mask_broken"]).count("remit wrap") == 1
+
+
+async def test_the_dump_options_that_setup_prints_keep_the_applications_backup_working(my, desk):
+    app = f"{my.name}_app"
+    my.sql("CREATE TABLE a (id int PRIMARY KEY, email text); INSERT INTO a VALUES (1, 'x')")
+    done = await wrap(desk, my, "--mask", "email", as_json=False)
+    options = re.findall(r"--ignore-table=\S+", done.stdout + done.stderr)
+
+    def run(program, *more, script=None):
+        login = ["--no-defaults", f"--host={HOST}", f"--port={my.server.port}", f"--user={app}"]
+        return subprocess.run([program, *login, *more, my.name], input=script, capture_output=True, check=False)
+
+    my.sql(f"CREATE USER {app}; GRANT ALL ON {my.name}.* TO {app}; ALTER TABLE a RENAME COLUMN email TO mail")
+    try:
+        assert run("mysqldump").returncode != 0
+        dump = run("mysqldump", *options)
+        assert dump.returncode == 0, dump.stderr
+        assert run("mysqldump", "--routines", *options).returncode != 0
+        my.sql("DELETE FROM a")
+        assert run("mariadb", script=dump.stdout).returncode == 0
+        assert my.sql("SELECT mail FROM a") == [("x",)]
+    finally:
+        my.sql(f"DROP USER {app}")
 
 
 async def test_tls_is_used_and_checked_as_the_url_says(my, desk):

@@ -45,6 +45,7 @@ _LOGIN_SESSION_COLUMN: Final = re.compile(r"expir|last_activity|payload")
 _SECRET_NUMBER: Final = re.compile(r"(^|_)([th]?otp|cvv|cvc|passcode|password|secret|token|code)$")
 _NUMBER_TYPE: Final = re.compile(r"((tiny|small|medium|big)?int(eger|\d)?|numeric|decimal)\b")
 _VALUELESS_TYPE: Final = re.compile(r"(bool(ean)?|date(time)?|time(stamp)?(tz)?|interval|real|double|float\d?|enum)\b")
+_COUNT_COLUMN: Final = re.compile(r"(num|number_of|count|total)_\w+_(as|by|per|with)_")
 _PERSONAL_COLUMN: Final = re.compile(
     r"(^|_)(e_?mail(_address)?|(tele)?phone(_number)?|mobile|(first|last|full|given|family|middle|legal)_?name|surname"
     r"|birth_?(date|day)|date_of_birth|dob|ssn|passport(_number)?|(tax|national)_(id|number)|iban|card_number"
@@ -96,4 +97,6 @@ def is_unreviewed_secret(settings: Settings, name: tuple[str, str, str], types: 
 
 def looks_personal(column: str, type_name: str = "") -> bool:
     """Return whether a column is named like a person's name, address or identifier."""
+    if _COUNT_COLUMN.match(words(column)) and _NUMBER_TYPE.match(type_name.lower()):
+        return False
     return bool(_PERSONAL_COLUMN.search(words(column))) and not type_name.lower().startswith(("bool", "enum"))

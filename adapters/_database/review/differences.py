@@ -46,6 +46,8 @@ def json_difference(name: str, before: object, after: object) -> Difference | No
         for side, value in zip((found.before, found.after), values, strict=True):
             if value is not _ABSENT:
                 side[path] = _shown(value)
+        if _ABSENT not in values and _exact(found.before[path]) == _exact(found.after[path]):
+            return None  # only the whole text shows the difference, as between 1.1 and 1.10
     return found
 
 
@@ -78,13 +80,13 @@ def _exact(value: Any) -> str:
 
 
 def _shown(value: Any) -> Any:
-    """Replace each decimal by a float if that has the same digits, and otherwise by its text."""
+    """Replace each decimal by a float if that prints as the same number, and otherwise by its text."""
     if isinstance(value, dict):
         return {key: _shown(each) for key, each in value.items()}
     if isinstance(value, list):
         return [_shown(each) for each in value]
     if isinstance(value, Decimal):
-        return float(value) if repr(float(value)) == str(value) else str(value)
+        return float(value) if Decimal(repr(float(value))) == value else str(value)
     return value
 
 

@@ -24,6 +24,7 @@ class Entries:
 
     labels: Labels
     is_proposal: bool
+    alters_nothing: bool = False
     has_cut_value: bool = False
 
     def of(self, change: RowChange, irreversible: str = "") -> Change:
@@ -42,7 +43,7 @@ class Entries:
                 cautions.append(
                     f"removes the JSON {'key' if len(found.removed) == 1 else 'keys'} {joined(found.removed)}"
                 )
-            if not change.alters(change.written):
+            if self.alters_nothing:  # a page says each caution of the whole call
                 cautions.append("no value changes")
         elif change.after is not None:
             after = self._cut(self._values(change.table, change.after, change.table.visible))

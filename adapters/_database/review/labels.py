@@ -90,7 +90,10 @@ class Labels:
         for key in _usable_keys(table) if levels else ():
             if parent := self._parent(key, row):
                 is_named = self._label(*parent) or _is_person(parent[0])
-                owners += [parent] if is_named else self._owners(*parent, levels - 1)
+                if is_named:
+                    owners.append(parent)
+                elif parent[0].label != table.label:  # another row of the same table can have another owner
+                    owners += self._owners(*parent, levels - 1)
         return owners
 
 

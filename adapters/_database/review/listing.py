@@ -46,7 +46,7 @@ def list_changes(parts: Sequence[Part], labels: Labels, *, is_proposal: bool) ->
     findings = [finding for each in _patterns(parts, labels) for finding in summary.findings(each, labels)]
     findings.sort(key=lambda finding: not finding.exceptions)
     exceptions = {id(change): change for finding in findings for change in finding.exceptions}
-    entries = Entries(labels, is_proposal=is_proposal)
+    entries = Entries(labels, is_proposal=is_proposal, alters_nothing=all(map(_alters_nothing, parts)))
     total = sum(len(part.changes) for part in parts)
     room = ENTRIES_MAX // len(parts) if total > ENTRIES_MAX else ENTRIES_MAX
     changes = [entry for part in parts for entry in _shown(part, entries, exceptions, room)]
@@ -59,6 +59,12 @@ def list_changes(parts: Sequence[Part], labels: Labels, *, is_proposal: bool) ->
         summary=_sentences(findings),
         all_changes=tuple(map(entries.of, every)) if is_listed else (),
     )
+
+
+def _alters_nothing(part: Part) -> bool:
+    if part.patterns or part.unknown:
+        return False
+    return all(change.action == "update" and not change.alters(change.written) for change in part.changes)
 
 
 def _sentences(findings: Sequence[summary.Finding]) -> tuple[str, ...]:

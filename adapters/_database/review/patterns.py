@@ -8,7 +8,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from adapters._database.review.rules import Rule, candidates
+from adapters._database.review.rules import UNCHANGED, Rule, candidates, common_percentage
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.display import shown
@@ -29,6 +29,7 @@ class Group:
 
     count: int = 0
     examples: list[RowChange] = field(default_factory=list)
+    is_rounded: bool = False
 
     def add(self, change: RowChange) -> None:
         """Count a row."""
@@ -48,13 +49,18 @@ class ColumnPatterns:
 
     def __init__(self) -> None:
         self._groups: dict[Rule | None, Group] = {}
+        self._unchanged = Group()
         self._pending: list[_Assignment] = []
 
     def add(self, old: object, new: object, change: RowChange) -> None:
         """Add one row's assignment."""
+        if old == new:
+            self._unchanged.add(change)
+            return
         for rule, group in self._groups.items():
             if rule is not None and rule.holds(old, new):
                 group.add(change)
+                group.is_rounded = group.is_rounded or rule.is_rounded(old, new)
                 return
         self._pending.append(_Assignment(old, new, change))
         if len(self._pending) >= _PENDING_MAX:
@@ -63,7 +69,7 @@ class ColumnPatterns:
     def groups(self) -> dict[Rule | None, Group]:
         """Return the groups, once all rows are added."""
         self._settle(rows_min=2, kept_max=0)
-        return self._groups
+        return {**self._groups, UNCHANGED: self._unchanged} if self._unchanged.count else self._groups
 
     def _settle(self, *, rows_min: int, kept_max: int) -> None:
         """Make a group for each rule with enough pending rows. Rows that follow none are kept for later, or counted."""
@@ -73,7 +79,9 @@ class ColumnPatterns:
                 break
             group = self._groups[rule] = Group()
             for index in matches:
-                group.add(self._pending[index].change)
+                old, new, change = self._pending[index]
+                group.add(change)
+                group.is_rounded = group.is_rounded or rule.is_rounded(old, new)
             matched = set(matches)
             self._pending = [each for index, each in enumerate(self._pending) if index not in matched]
         for each in self._pending[kept_max:]:
@@ -83,9 +91,11 @@ class ColumnPatterns:
     def _best_rule(self) -> tuple[Rule, list[int]]:
         sample = self._pending[:: max(len(self._pending) // _SAMPLED_MAX, 1)]
         votes = Counter(rule for each in sample for rule in dict.fromkeys(candidates(each.old, each.new)))
+        rules = [rule for rule, _ in votes.most_common(_TRIED_MAX)]
+        rules += common_percentage((each.old, each.new) for each in self._pending)
         tried = [
             (rule, [index for index, each in enumerate(self._pending) if rule.holds(each.old, each.new)])
-            for rule, _ in votes.most_common(_TRIED_MAX)
+            for rule in rules
         ]
         return max(tried, key=lambda each: (len(each[1]), each[0].kind != "percent"))
 

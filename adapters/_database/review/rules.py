@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from decimal import Decimal
+from itertools import accumulate
 from typing import Any, Final
 
 from adapters._database.review.differences import json_difference
@@ -15,6 +16,8 @@ _NUMBER: Final = re.compile(r"-?\d{1,30}(\.\d{1,30})?")
 _FLOAT_NOISE: Final = 1e-14
 _QUOTED_CHARS_MAX: Final = 60
 _KEYS_NAMED_MAX: Final = 4
+_PERCENT_PLACES_MAX: Final = 4
+_UNNOTICED_PERCENT: Final = Decimal("0.5")
 _TEXT_FUNCTIONS: Final[dict[str, Callable[[str], str]]] = {
     "becomes lower case": str.lower,
     "becomes upper case": str.upper,
@@ -33,12 +36,13 @@ class Rule:
         """Whether the rule gives the new value. A percentage may be rounded in the new value's last digit."""
         if self.kind != "percent":
             return self in _exact_rules(self.kind, old, new)
-        first, second = _number(old), _number(new)
-        if first is None or second is None:
-            return False
-        exact = first * (1 + self.operand / 100)
-        places = max(-int(each.as_tuple().exponent) for each in (first, second))
-        return bool(abs(exact - second) <= max(Decimal("0.5").scaleb(-places), abs(exact).scaleb(-12)))
+        limits = _percent_range(old, new)
+        return limits is not None and bool(limits[0] <= self.operand <= limits[1])
+
+    def is_rounded(self, old: object, new: object) -> bool:
+        """Whether rounding makes a change differ noticeably from the rule's percentage."""
+        limits = _percent_range(old, new) if self.kind == "percent" else None
+        return limits is not None and bool(abs(sum(limits) / 2 - self.operand) > _UNNOTICED_PERCENT)
 
     def __str__(self) -> str:
         if self.kind in ("amount", "percent"):
@@ -49,6 +53,9 @@ class Rule:
         if self.kind in ("prefix", "suffix"):
             return f"gets {quoted_value(self.operand)} at the {'start' if self.kind == 'prefix' else 'end'}"
         return str(self.operand)
+
+
+UNCHANGED: Final = Rule("same", "keeps its value")
 
 
 def quoted_value(value: object) -> str:
@@ -62,7 +69,7 @@ def quoted_value(value: object) -> str:
 
 def candidates(old: object, new: object) -> Iterator[Rule]:
     """Yield the rules that could explain one change, the plainest first."""
-    for kind in ("same", "value", "amount", "function", "suffix", "prefix", "keys"):
+    for kind in ("value", "amount", "function", "suffix", "prefix", "keys"):
         yield from _exact_rules(kind, old, new)
     first, second = _number(old), _number(new)
     if first and second and first != second:
@@ -72,9 +79,30 @@ def candidates(old: object, new: object) -> Iterator[Rule]:
                 yield Rule("percent", rounded)
 
 
+def common_percentage(changes: Iterable[tuple[object, object]]) -> list[Rule]:
+    """Return the plainest percentage that fits the most changes, if any. Rounding can hide it in each single one."""
+    ranges = [limits for old, new in changes if (limits := _percent_range(old, new))]
+    edges = sorted((edge, is_end) for limits in ranges for is_end, edge in enumerate(limits))
+    depths = list(accumulate(-1 if is_end else 1 for _, is_end in edges))
+    if not depths:
+        return []
+    deepest = depths.index(max(depths))
+    low, high = edges[deepest][0], edges[deepest + 1][0]
+    middles = (Decimal(f"{(low + high) / 2:.{places}f}") for places in range(_PERCENT_PLACES_MAX + 1))
+    return [Rule("percent", middle) for middle in middles if middle and low <= middle <= high][:1]
+
+
+def _percent_range(old: object, new: object) -> tuple[Decimal, Decimal] | None:
+    """Return the least and greatest percentage that round to the new value, if a positive number changes."""
+    first, second = _number(old), _number(new)
+    if first is None or second is None or first <= 0 or first == second:
+        return None
+    places = max(-int(each.as_tuple().exponent) for each in (first, second))
+    slack = max(Decimal("0.5").scaleb(-places), abs(second).scaleb(-12))
+    return (second - slack - first) * 100 / first, (second + slack - first) * 100 / first
+
+
 def _exact_rules(kind: str, old: object, new: object) -> list[Rule]:
-    if kind == "same":
-        return [Rule(kind, "keeps its value")] if old == new else []
     if kind == "value":
         return [Rule(kind, new)] if old != new else []
     if kind == "amount":

@@ -9,7 +9,7 @@ from typing import Final
 
 from adapters._database.review.labels import Labels
 from adapters._database.review.patterns import Group, Patterns
-from adapters._database.review.rules import Rule, quoted_value
+from adapters._database.review.rules import UNCHANGED, Rule, quoted_value
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange
 from adapters._database.rows.display import joined, shown
@@ -48,7 +48,10 @@ def _assignments(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
         groups = column.groups()
         has_usual_rule = any(rule and not patterns.is_rare(group) for rule, group in groups.items())
         if not has_usual_rule:
-            yield Finding(f"{name} gets various values in {rows(patterns.all.count)} of {table.label}.")
+            kept = groups.get(UNCHANGED, Group()).count
+            if kept:
+                yield Finding(f"{name} {UNCHANGED} in {rows(kept)} of {table.label}.")
+            yield Finding(f"{name} gets various values in {rows(patterns.all.count - kept)} of {table.label}.")
             continue
         for rule, group in sorted(groups.items(), key=lambda item: item[1].count):
             start = f"{name} {_describe(rule, name, group, labels)} in {rows(group.count)} of {table.label}"
@@ -61,6 +64,8 @@ def _assignments(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
 def _describe(rule: Rule | None, name: str, group: Group, labels: Labels) -> str:
     if rule is None:
         return "gets other values"
+    if group.is_rounded:
+        return f"{rule} before rounding"
     change = group.examples[0]
     return f"becomes {_value(change.table, name, change.row, labels)}" if rule.kind == "value" else str(rule)
 

@@ -41,5 +41,6 @@ async def _broken_masks(client: Database, types: Types) -> list[Rejected]:
                 if query := await with_pseudonyms(session, sql):
                     await session.run(query.sql)
         except Rejected as error:
-            return [Rejected("mask_broken", f"The mask of {table}.{column} fails: {error.message} {_AGAIN}.")]
+            fix = "" if "remit wrap" in error.message else f" {_AGAIN}."
+            return [Rejected("mask_broken", f"The mask of {table}.{column} fails: {error.message}{fix}")]
     return []

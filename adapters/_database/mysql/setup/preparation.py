@@ -6,6 +6,7 @@ Each statement commits by itself, so whatever can be checked is checked before t
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from dataclasses import replace
@@ -18,7 +19,7 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.errors import translate
 from adapters._database.mysql.address import Address, parse_address
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
-from adapters._database.mysql.names import database_name
+from adapters._database.mysql.names import database_name, masked_tables, masking_view
 from adapters._database.mysql.setup import scripts
 from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
 from adapters._database.mysql.setup.doctor import require_catalog
@@ -168,9 +169,12 @@ def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation])
     notes = describe_tables(settings, offered) + describe_leave_out(settings, found.relations)
     notes += privacy_notes(settings, {name: found.flow.types[name] for name in usable_tables(settings, offered)})
     if settings.mask:
+        views = (masking_view(settings, table) for table in masked_tables(settings))
+        options = shlex.join(f"--ignore-table={found.database}.{view}" for view in views)
         notes.append(
-            "Masks use views. After dropping or renaming a masked column or its table, run this again, because "
-            "mysqldump stops at a broken view."
+            "Masks add views to this database, which can break your backups: the application's login cannot restore "
+            "a dump that has them, and mysqldump stops at a view that a migration broke. Run this again after such a "
+            f"migration or a restore, and add this to mysqldump now: {options}"
         )
     functions = name_list(each.name for each in found.routines if each.kind == "FUNCTION")
     if functions and has_own_logins(settings):
@@ -185,7 +189,8 @@ def _server_notes(address: Address, found: Survey, request: Request) -> list[str
     definer = "whoever runs this SQL" if request.is_for_administrator else found.account
     notes = [
         f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account. "
-        "If another login runs `mysqldump --routines`, check that it may read the procedure."
+        "Make and restore backups that use `mysqldump --routines` as that account or an administrator, because "
+        "other logins can fail at the procedure."
     ]
     if missing_privileges(found.grants, ["SELECT", "TRIGGER"], found.database):
         notes.append(
