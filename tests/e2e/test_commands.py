@@ -9,7 +9,7 @@ import pytest
 
 from tests.e2e.world import COMMAND_MAX_S, Home, environment, served
 
-WITHOUT_HOME = ("connect", "header", "check", "operator")
+WITHOUT_HOME = ("connect", "join", "header", "check", "operator")
 """They run where an agent runs, or whoever was handed a proof, or is to become an operator."""
 
 
