@@ -106,9 +106,6 @@ def say_to_user(saga: SagaState, told: MessageFacts) -> str:
         return special
     if any(row.is_pending and row.effect_class is EffectClass.PIVOT for row in saga.members):
         return f"{what} is not {past} yet. {_in_progress_message(presenter, told)} Do not propose it again."
-    if told.word == State.RUNNING and not told.outage and _is_first_write_in_flight(saga):
-        running = "running" if presenter.is_named_by_title() else "in progress"
-        return f"{what} is {running}. Its result is not confirmed yet. Do not propose it again."
     if told.unproven:
         checking = told.outage or _reconciliation_message(told.word)
         return f"It is not known yet whether {what} was {past}. {checking} Do not propose it elsewhere."
@@ -117,12 +114,6 @@ def say_to_user(saga: SagaState, told: MessageFacts) -> str:
     if told.word == Blocker.AWAITING_APPROVAL and presenter.is_named_by_title():
         return f"{what} is waiting for {_awaited_approval(saga)}. {presenter.approval_note()}".rstrip()
     return f"{what} is not {past}. {_in_progress_message(presenter, told)}"
-
-
-def _is_first_write_in_flight(saga: SagaState) -> bool:
-    """Whether the pivot's first attempt has started, and the journal records no failure or lost response."""
-    pivots = (row for row in saga.members if row.effect_class is EffectClass.PIVOT)
-    return any(row.state is State.RUNNING and row.attempt_count <= 1 for row in pivots)
 
 
 def _awaited_approval(saga: SagaState) -> str:

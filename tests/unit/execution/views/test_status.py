@@ -89,7 +89,7 @@ def test_unknown_outcome_takes_precedence_over_hold_and_review() -> None:
 @pytest.mark.parametrize(
     ("publish", "says"),
     [
-        (State.RUNNING, "is in progress. Its result is not confirmed yet."),
+        (State.RUNNING, "The request has no recorded response yet."),
         (State.OUTCOME_UNKNOWN, "Remit is checking."),
         (State.RECONCILING, "Remit is checking."),
     ],
@@ -100,12 +100,6 @@ def test_fenced_pivot_without_a_result_is_reported_as_unknown(publish: State, sa
     assert says in view.say_to_user
     assert "is not published" not in view.say_to_user
     assert "is published" not in view.say_to_user
-
-
-def test_only_a_first_attempt_is_described_as_in_progress() -> None:
-    running = saga(DONE, DONE, State.RUNNING, phase=Phase.POST_PIVOT)
-    assert "not known" not in build_status(changed(running, PUBLISH, attempt_count=1)).say_to_user
-    assert "not known" in build_status(changed(running, PUBLISH, attempt_count=2)).say_to_user
 
 
 def test_a_pivot_in_review_is_unknown_only_while_an_attempt_on_it_is_open() -> None:
