@@ -62,7 +62,8 @@ def changed_objects(saga: SagaState) -> list[ChangedObject]:
     """Return what a single call's checks listed. Empty for a plan, whose calls are commands, and after erasure."""
     if is_group(saga.root):
         return []
-    results = [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
+    receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
+    results: list[Mapping[str, Any]] = [receipt.data for receipt in receipts]
     objects = [each for data in results for each in _objects_of_result(data)]
     for data in results:
         for table, assigned in data.get(NEW_KEYS, {}).items():
