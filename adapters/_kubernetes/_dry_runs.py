@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from adapters._kubernetes._api import default_namespace
+from adapters._kubernetes._api import Api, default_namespace
 from adapters._kubernetes._drafts import Draft, KubeCall, earlier_drafts, planned_kinds
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._refusals import refusal, server_warnings
 from adapters._kubernetes._requests import Request, Verb, replacement
 from adapters._kubernetes.client import Response
-from remit import ChangeAction, Rejected
+from remit import ChangeAction, Rejected, Unavailable
 
 WARNINGS_MAX: Final = 5
+TRIES_MAX: Final = 8
+PAUSE_S: Final = 0.05
+BUSY: Final = "The object keeps changing between Remit's read and its request."
 UNCHECKED: Final = "The cluster can check this fully only after the plan's earlier calls, and may add default values."
 
 
@@ -54,6 +59,22 @@ async def dry_run_in_plan(call: KubeCall, draft: Draft, live: Object | None) -> 
         return await dry_run(call, draft, None, Request(Verb.POST, after | {"metadata": metadata}))
     except Stale:  # the name is still taken, which the server tests last
         return replace(draft, notes=(*draft.notes, "The cluster may add default values."))
+
+
+async def dry_run_on_latest(api: Api, address: Address, request_for: Callable[[Object], Request]) -> Response | None:
+    """Dry-run a request on the object's latest version. Returns None if the object does not exist.
+
+    A conflict says nothing about the request, so it is never returned.
+    """
+    for number in range(TRIES_MAX):
+        await asyncio.sleep(PAUSE_S * number)
+        live = await api.read(address.path)
+        if live is None:
+            return None
+        response = await request_for(live).dry_run(api, address, live)
+        if response.status != 409:
+            return response
+    raise Unavailable(message=BUSY)
 
 
 def _with_result(draft: Draft, response: Response) -> Draft:

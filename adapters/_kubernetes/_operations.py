@@ -12,7 +12,7 @@ from typing import Any, Final
 from adapters._kubernetes._consequences import is_final_removal, is_too_large_to_save
 from adapters._kubernetes._dependents import Dependents, find_dependents
 from adapters._kubernetes._drafts import Draft, KubeCall, identity, record
-from adapters._kubernetes._dry_runs import Stale
+from adapters._kubernetes._dry_runs import BUSY, PAUSE_S, TRIES_MAX, Stale
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, defined_kinds
 from adapters._kubernetes._outcomes import has_landed, result_of
@@ -28,11 +28,9 @@ from adapters._kubernetes.omitted_fields import staying_fields
 from adapters._kubernetes.startups import startup_of
 from remit import Preview, Rejected, Result, Unavailable
 
-TRIES_MAX: Final = 8
 POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
 DEFINITION_WAIT_S: Final = 15.0
-_BUSY: Final = "The object keeps changing between Remit's read and its request."
 _NOT_HANDED_OVER: Final = (
     "Remit still owns the fields that it set, so another tool's next deployment may fail. "
     "`remit doctor` gives the repair."
@@ -120,13 +118,14 @@ class Operation:
                 raise OutcomeUnknown(f"http_{response.status}")
             if response.status != 409:
                 raise refusal(response, hide_values=address.kind.is_secret)
-        raise Unavailable(message=_BUSY)
+        raise Unavailable(message=BUSY)
 
     async def _fresh_draft(self, call: KubeCall) -> Draft:
-        for _ in range(TRIES_MAX):
+        for number in range(TRIES_MAX):
             with suppress(Stale):
                 return await self.draft(call)
-        raise Unavailable(message=_BUSY)
+            await asyncio.sleep(PAUSE_S * number)  # controllers update the status in bursts
+        raise Unavailable(message=BUSY)
 
     async def _approved_draft(self, call: KubeCall) -> Draft:
         draft = await self._fresh_draft(call)

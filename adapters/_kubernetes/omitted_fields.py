@@ -9,6 +9,7 @@ from typing import Final
 from adapters._kubernetes._api import Api
 from adapters._kubernetes._content import LAST_APPLIED_PATH, visible
 from adapters._kubernetes._drafts import Draft
+from adapters._kubernetes._dry_runs import dry_run_on_latest
 from adapters._kubernetes._fields import MISSING, Object, differences
 from adapters._kubernetes._requests import replacement
 from adapters._kubernetes.edits import comparable
@@ -47,8 +48,7 @@ def _only_in(result: Object, manifest: Object) -> list[str]:
 
 async def _manifest_with_defaults(api: Api, draft: Draft, manifest: Object) -> Object | None:
     """Ask what the manifest alone would store. Returns None if it is not a complete object."""
-    live = await api.read(draft.address.path)
-    if live is None:
+    response = await dry_run_on_latest(api, draft.address, lambda live: replacement(draft.address, live, manifest))
+    if response is None:
         return None
-    response = await replacement(draft.address, live, manifest).dry_run(api, draft.address, live)
     return json.loads(response.body) if response.status == 200 else None

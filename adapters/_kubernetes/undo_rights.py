@@ -8,6 +8,7 @@ from typing import Final
 
 from adapters._kubernetes._content import recreatable, visible, without_addresses
 from adapters._kubernetes._drafts import Draft, KubeCall, earlier_draft
+from adapters._kubernetes._dry_runs import BUSY, dry_run_on_latest
 from adapters._kubernetes._fields import Object, differences, dig
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes._requests import Request, Verb
@@ -69,7 +70,10 @@ async def _try_current_content(call: KubeCall, draft: Draft) -> Response:
     patch: Object = {}
     if address.kind.group == RBAC_GROUP:  # the server skips its escalation check if nothing changes
         patch = {"metadata": {"annotations": {"remit-undo-check": ""}}}
-    return await Request(Verb.MERGE, patch).dry_run(call.client, address, draft.before)
+    response = await dry_run_on_latest(call.client, address, lambda live: Request(Verb.MERGE, patch))
+    if response is None:  # it was deleted during the preview
+        raise Unavailable(message=BUSY)
+    return response
 
 
 async def _removes_own_rights(call: KubeCall, draft: Draft) -> bool:
