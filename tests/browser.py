@@ -4,15 +4,16 @@ import base64
 import contextlib
 import json
 import os
-import re
 import shutil
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
+
+from tests.ports import free_port
 
 SHELL: Final = "chromium-headless-shell"
 """Chromium's engine without the browser's own windows, which cost more CPU than the pages."""
@@ -128,12 +129,14 @@ class Browser:
 @contextlib.contextmanager
 def browser(profile: Path, *options: str) -> Iterator[Browser]:
     """A browser that has never been anywhere."""
+    # With port 0, the driver takes a port that is free on IPv6, and exits if it is in use on IPv4.
+    port = free_port()
     driver = subprocess.Popen(
-        ["chromedriver", "--port=0"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+        ["chromedriver", f"--port={port}"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
     )
     try:
         assert driver.stdout is not None
-        port = next(found[1] for line in driver.stdout if (found := re.search(r"successfully on port (\d+)", line)))
+        _wait_until_listening(driver.stdout)
         arguments = [
             "--disable-gpu",
             *(["--no-sandbox"] if os.geteuid() == 0 else []),  # as root it does not start with one
@@ -159,6 +162,15 @@ def browser(profile: Path, *options: str) -> Iterator[Browser]:
         driver.wait(timeout=ANSWER_MAX_S)
         if driver.stdout is not None:
             driver.stdout.close()
+
+
+def _wait_until_listening(output: Iterable[str]) -> None:
+    printed = ""
+    for line in output:
+        if "started successfully" in line:
+            return
+        printed += line
+    raise BrowserError(f"chromedriver did not start:\n{printed}")
 
 
 def _asked(method: str, url: str, body: Any = None) -> Any:

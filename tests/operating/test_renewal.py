@@ -16,6 +16,7 @@ from server.cli.up import LOCK_NAME
 from server.configuration.loader import load_config, service_environment
 from server.configuration.roles import OperatorVerb
 from tests.desk import Desk
+from tests.ports import free_port
 
 
 @pytest.fixture
@@ -107,8 +108,7 @@ def test_a_second_remit_up_installs_no_client_if_it_would_ignore_an_option(desk,
             _platform.lock_file(lock.fileno(), wait=False)
             return desk.remit(*words)
 
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        desk.rewrite(f"port = {load_config(desk.home).settings.http.port}", f"port = {free.getsockname()[1]}")
+    desk.rewrite(f"port = {load_config(desk.home).settings.http.port}", f"port = {free_port()}")
     start_and_fail()
     refused = join()
     assert (refused.error, option[0] in refused.stderr, client.exists()) == ("already_running", True, False)
