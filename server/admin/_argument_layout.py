@@ -22,10 +22,12 @@ BASE64_CHARS_MIN: Final = 12
 _LINE_PAIRS_MAX: Final = 40_000
 """Longer texts are shown as removed and added in full, because comparing them takes too long."""
 _SQL_LINE_CHARS_MAX: Final = 40
+_QUOTED: Final = r"""'[^']*'|"[^"]*"|`[\w -]*`"""
 _QUOTED_OR_CLAUSE: Final = re.compile(
-    r"""'[^']*'|"[^"]*"|(?<!delete)(?<!distinct) (?=(?:set|from|where|values|using|on conflict|order by|limit) )""",
+    rf"{_QUOTED}|(?<!delete)(?<!distinct) (?=(?:set|from|where|values|using|on conflict|on duplicate|order by|limit) )",
     re.I,
 )
+_STATEMENT_MEMBER: Final = re.compile(r"statements\[(\d+)\]\.(sql|rows)")
 _FIRST: Final = re.compile(r"(path|file|filepath|filename|url|source|src|from|old|before)(?![a-z])")
 _LAST: Final = re.compile(r"(destination|dest|dst|to|new|after)(?![a-z])")
 
@@ -60,9 +62,9 @@ def argument_blocks(arguments: Mapping[str, Any]) -> list[ArgumentBlock]:
         if isinstance(value, _Replacement):
             blocks.append(ArgumentBlock(f"Arguments {path}", lines=_full_diff(value), is_diff=True, path=path))
         elif _is_sql(path.rpartition(".")[2], value):
-            blocks.append(
-                ArgumentBlock(f"Argument {path}", lines=_display_lines(_with_clause_breaks(value)), path=path)
-            )
+            label = _statement_label(path)
+            lines = _display_lines(_with_clause_breaks(value))
+            blocks.append(ArgumentBlock(label or f"Argument {path}", lines=lines, path=label or path))
         elif _is_long_or_multiline_text(value):
             blocks.append(ArgumentBlock(f"Argument {path}", lines=_display_lines(value), path=path))
         elif columns := _table_columns(value):
@@ -71,7 +73,7 @@ def argument_blocks(arguments: Mapping[str, Any]) -> list[ArgumentBlock]:
                 ArgumentBlock(f"Argument {path}", rows=cells, columns=list(map(_quote_name, columns)), path=path)
             )
         else:
-            rows.append((path, _display_json(value)))
+            rows.append((_statement_label(path) or path, _display_json(value)))
         if text := _decode_base64_text(value):
             decoded = f"{path}, decoded from base64"
             blocks.append(ArgumentBlock(f"Argument {decoded}", lines=_display_lines(text), path=decoded))
@@ -161,9 +163,20 @@ def _is_sql(name: str, value: Any) -> bool:
     return name == "sql" and isinstance(value, str) and bool(value.strip())
 
 
+def _statement_label(path: str) -> str:
+    """Name a statement's member by the number that messages use, which starts at 1. Empty for other paths."""
+    found = _STATEMENT_MEMBER.fullmatch(path)
+    if found is None:
+        return ""
+    member = "SQL" if found[2] == "sql" else "rows"
+    return f"Statement {int(found[1]) + 1}: {member}"
+
+
 def _with_clause_breaks(sql: str) -> str:
     """Start each clause of a long line on a new one. Text whose quoting is not certain stays as it is."""
-    if len(sql) <= _SQL_LINE_CHARS_MAX or re.search(r"[\n\\$`\[#]|--|/\*", sql):
+    if len(sql) <= _SQL_LINE_CHARS_MAX or re.search(r"[\n\\]", sql):
+        return sql
+    if re.search(r"[$`\[#]|--|/\*", re.sub(_QUOTED, " ", sql)):
         return sql
     return _QUOTED_OR_CLAUSE.sub(lambda found: found[0] if found[0].strip() else "\n", sql)
 

@@ -245,7 +245,9 @@ async def test_the_page_says_what_the_database_does_by_itself(my):
         """CREATE TABLE a (id int AUTO_INCREMENT PRIMARY KEY, n int, mood varchar(3) DEFAULT '😀',
           size enum('s', 'm') NOT NULL, seen datetime DEFAULT '2020-01-01' ON UPDATE CURRENT_TIMESTAMP);
         CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (ID) ON DELETE CASCADE);
-        INSERT INTO a (n) VALUES (1); INSERT INTO b VALUES (1);
+        CREATE TABLE c (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES b (id) ON DELETE CASCADE);
+        INSERT INTO a (n) VALUES (1); INSERT INTO b VALUES (1); INSERT INTO c VALUES (1);
+        CREATE TRIGGER again AFTER INSERT ON c FOR EACH ROW DO 1;
         CREATE TRIGGER told AFTER INSERT ON a FOR EACH ROW DO NEW.n;
         CREATE TRIGGER gone AFTER DELETE ON b FOR EACH ROW DO 1;
         CREATE TRIGGER back AFTER INSERT ON b FOR EACH ROW DO 1""",
@@ -253,8 +255,8 @@ async def test_the_page_says_what_the_database_does_by_itself(my):
     assert "also sets a.seen" in (await writer.propose("UPDATE a SET n = 2")).preview.changes.notes[0]
     assert not (await writer.propose("UPDATE a SET n = 2, seen = seen")).preview.changes.notes
     notes = (await writer.propose("DELETE FROM a")).preview.changes.notes
-    assert "do not fire its triggers (gone)" in notes[0]
-    assert "fires its triggers (back)" in notes[1]
+    assert "do not fire their triggers: gone on b." in notes[0]
+    assert "fire these triggers: back on b and again on c." in notes[1]
     defaults = {"n": None, "mood": f"{LATER}its default>", "size": "s", "seen": "2020-01-01 00:00:00"}
     for sql in ("INSERT INTO a () VALUES ()", "INSERT INTO a (id) VALUES (0)"):
         assert (await writer.propose(sql)).changes[0].after == {"id": f"{LATER}generated>", **defaults}

@@ -10,6 +10,7 @@ import pytest
 from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.review.differences import json_difference
 from adapters._database.rows.geometry import as_coordinates
+from server.admin._argument_layout import argument_blocks
 from tests.connectors import call, connected
 from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for
@@ -221,3 +222,35 @@ async def test_every_row_can_be_reached_on_a_phone_until_it_is_erased(lite, tmp_
         assert "1,500 changes" in await page(own)
         assert (await desk.asks("artifact", "erase", rise["command_id"], "--reason", "asked", "--yes")).code == 0
         assert "Lamp" not in await page(own)
+
+
+@on_all_databases
+async def test_a_row_that_links_a_person_to_something_names_both(db):
+    wishes = """CREATE TABLE wish (product_id integer REFERENCES product, customer_id integer REFERENCES customer,
+        PRIMARY KEY (product_id, customer_id)); INSERT INTO wish VALUES (7, 41)"""
+    proposed = await Writer(db, STORE + wishes).propose("DELETE FROM wish")
+    assert proposed.changes[0].name.endswith(" of customer 41 (Ann Lee) and product 7 (Lamp 7)")
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["UPDATE `store`", "SET `valid from x` = JSON_SET(a, '$.b[0]', '# -- where c')", "WHERE id = 1"],
+        ["UPDATE store SET note = $$it's where it's from now$$ WHERE id = 1"],
+        ["UPDATE store SET note = 'a long enough text' # it's WHERE id = '1'"],
+        ["UPDATE store SET note = 'a long enough text' -- WHERE id = 1"],
+        [r"UPDATE store SET note = 'a long enough text\' WHERE id = 1'"],
+    ],
+)
+def test_sql_is_broken_only_at_real_clauses(lines):
+    counts, sql = argument_blocks({"statements": [{"sql": " ".join(lines), "rows": 1}]})
+    assert (sql.heading, sql.lines, counts.rows) == ("Statement 1: SQL", lines, [("Statement 1: rows", "1")])
+
+
+@on_all_databases
+async def test_a_text_that_is_named_after_its_table_is_a_label(db):
+    schema = """CREATE TABLE city (id integer PRIMARY KEY, city varchar(50));
+        CREATE TABLE tax (id integer PRIMARY KEY, tax numeric(4, 2), city_id integer REFERENCES city);
+        INSERT INTO city VALUES (1, 'Oslo'), (2, 'Lima'); INSERT INTO tax VALUES (5, 2.5, 1)"""
+    (moved,) = (await Writer(db, schema).propose("UPDATE tax SET city_id = 2")).changes
+    assert (moved.name, moved.after) == ("tax 5 of city 1 (Oslo)", {"city_id": "2 (Lima)"})

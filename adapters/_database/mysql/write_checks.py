@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from adapters._database.connection.client import Database
@@ -13,11 +13,12 @@ from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.preview.reversibility import REVERSE
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.catalog import Name, Table, Trigger
+from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import Action
 from remit import Rejected
 
-_OTHER_DATABASES: Final = "Remit cannot see foreign keys from databases that are closed to the login that set it up."
+_OTHER_DATABASES: Final = "If other databases on this server have foreign keys to these rows, Remit may not see them."
 
 
 class MysqlWriteChecks(WriteChecks):
@@ -136,8 +137,14 @@ def _timestamp_notes(effect: Effect) -> Iterator[str]:
 
 
 def _cascade_notes(effect: Effect) -> Iterator[str]:
-    for table, action in dict.fromkeys((each.table, each.action) for each in effect.changes if each.cause):
-        if names := ", ".join(trigger.name for trigger in table.fired_by(action)):
-            yield f"The rows of {table.label} that a foreign key changes do not fire its triggers ({names})."
-        if effect.action == "delete" and (names := ", ".join(each.name for each in table.fired_by(REVERSE[action]))):
-            yield f"An undo writes the rows of {table.label} itself, which fires its triggers ({names})."
+    events = dict.fromkeys((each.table, each.action) for each in effect.changes if each.cause)
+    if skipped := _trigger_names(events):
+        yield f"Rows that a foreign key changes do not fire their triggers: {skipped}."
+    fired_by_undo = _trigger_names((table, REVERSE[action]) for table, action in events)
+    if effect.action == "delete" and fired_by_undo:
+        yield f"An undo would fire these triggers: {fired_by_undo}."
+
+
+def _trigger_names(events: Iterable[tuple[Table, Action]]) -> str:
+    names = [f"{trigger.name} on {table.label}" for table, action in events for trigger in table.fired_by(action)]
+    return joined(names) if names else ""

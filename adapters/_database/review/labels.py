@@ -37,12 +37,25 @@ def label_columns(table: Table) -> tuple[str, ...]:
     by_plain_name = {_plain(name): name for name in readable}
     names = [by_plain_name[each] for each in _NAMES if each in by_plain_name]
     own = re.compile(rf"({re.escape(_plain(table.name).removesuffix('s'))}s?|company)(name|title)")
-    return tuple(names or [name for name in readable if own.fullmatch(_plain(name))])
+    names = names or [name for name in readable if own.fullmatch(_plain(name))]
+    return tuple(names or [name for name in readable if _is_named_after_table(table, name)])
+
+
+def _is_named_after_table(table: Table, name: str) -> bool:
+    """Whether a column is a text such as `city.city`."""
+    is_text = re.search("char|text", table.columns[name].base, re.I) is not None
+    return is_text and _plain(name) == _plain(table.name)
 
 
 def _is_person(table: Table) -> bool:
     """Masked columns count too. Only their names are used here."""
     return any(_plain(name) in _PERSONAL for name in table.columns)
+
+
+@lru_cache(maxsize=256)
+def _is_link(table: Table) -> bool:
+    """Whether the table's key contains several foreign keys, so that a row means nothing without each side."""
+    return sum(set(key.columns) <= set(table.key) for key in table.references) > 1
 
 
 @dataclass
@@ -58,6 +71,8 @@ class Labels:
         owners = [] if _is_person(table) and label_columns(table) else self._owners(table, row, _LEVELS)
         people = [each for each in owners if _is_person(each[0])]
         chosen = people or ([] if self._label(table, row) else owners)
+        if _is_link(table):
+            chosen = [*people, *owners]
         names = list(dict.fromkeys(self._own_name(*each) for each in chosen))[:_OWNERS_MAX]
         return f"{name} of {' and '.join(names)}" if names else name
 

@@ -97,7 +97,11 @@ def _names(groups: Sequence[Group], labels: Labels) -> str:
     examples = [change for group in groups for change in group.examples][:_NAMED_MAX]
     names = [labels.name(change.table, _stored(change)) for change in examples]
     rest = sum(group.count for group in groups) - len(names)
-    return joined([*names, f"{rest:,} more"] if rest else names)
+    if rest:
+        names.append(f"{rest:,} more")
+    if any(" and " in name for name in names):
+        return "; ".join(names)
+    return joined(names)
 
 
 def cascade_counts(changes: Iterable[RowChange]) -> Counter[tuple[Table, Action]]:
