@@ -38,6 +38,9 @@ class Settings(BaseModel):
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
+    mask_credentials: bool = Field(default=False, description="Mask settings and keys that are named like secrets.")
+    unmasked_names: tuple[str, ...] = Field(default=(), description="The settings and keys that are not secrets.")
+    settings_tables: tuple[str, ...] = Field(default=(), description="Each is TABLE.VALUE_COLUMN=NAME_COLUMN.")
     all_rows: bool = Field(default=False, description="Setup adds row security policies for the two logins.")
     policy_settings: tuple[str, ...] = Field(default=(), description="Each is NAME=VALUE, for row security policies.")
     confirmed_publications: tuple[str, ...] = Field(
@@ -58,6 +61,8 @@ class Settings(BaseModel):
             raise ValueError("set reader and writer to the names of two logins")
         if not all(map(POLICY_SETTING.fullmatch, self.policy_settings)):
             raise ValueError("each of policy_settings must be NAME=VALUE, with a dot in NAME, as in app.tenant=7")
+        if not all(re.fullmatch(r"(?s).+\..+=.+", entry) for entry in self.settings_tables):
+            raise ValueError("each of settings_tables must be TABLE.VALUE_COLUMN=NAME_COLUMN; `remit wrap` sets them")
         self.location.validate()
         return self
 

@@ -34,7 +34,7 @@ CONNECTOR: Final = "database"
 _PASSWORDS: Final = ("reader_password", "writer_password")
 _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
-    *("leave_out", "include", "mask"),
+    *("leave_out", "include", "mask", "mask_credentials", "settings_tables"),
     *("all_rows", "policy_settings", "confirmed_publications"),
 )
 _ROW_CHOICES: Final = """

@@ -22,6 +22,8 @@ from adapters._database.rows import display
 from adapters._database.rows.catalog import Catalog, Table, Trigger
 from adapters._database.rows.changes import Overlay
 from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.hidden_errors import without_setting_values
+from adapters._database.rows.masking import refuse_computed_mask, refuse_mask
 from adapters._database.rows.source import RowSource, open_catalog
 from remit import Change, ChangeAction, Fact, Preview, Rejected
 
@@ -101,9 +103,13 @@ async def forecast(
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         checks = WriteChecks.of(database.settings.kind)(database, source)
         for index, requested in enumerate(statements):
-            with numbered(index, len(statements)):
+            with numbered(index, len(statements)), without_setting_values(database.settings, requested.sql):
+                if database.settings.mask_credentials:
+                    refuse_mask(requested.sql)
                 async with checks.explaining_errors():
                     effect = await predict(source, await screen(source, requested.sql), requested.rows)
+                if database.settings.mask_credentials:
+                    refuse_computed_mask(source.dialect, effect.changes)
                 await checks.require_allowed(effect)
                 effect.notes += await doubtful_checks(source, effect.changes)
                 announce(source.dialect, effect)

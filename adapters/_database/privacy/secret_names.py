@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 from adapters._database.settings import Settings
@@ -45,6 +46,17 @@ _LOGIN_SESSION_COLUMN: Final = re.compile(r"expir|last_activity|payload")
 _SECRET_NUMBER: Final = re.compile(r"(^|_)([th]?otp|cvv|cvc|passcode|password|secret|token|code)$")
 _NUMBER_TYPE: Final = re.compile(r"((tiny|small|medium|big)?int(eger|\d)?|numeric|decimal)\b")
 _VALUELESS_TYPE: Final = re.compile(r"(bool(ean)?|date(time)?|time(stamp)?(tz)?|interval|real|double|float\d?|enum)\b")
+_KEY_VARIANT: Final = re.compile(
+    r"(_(live|test|sandbox|prod|production|old|new|value|hash|digest|base|base64|json|pem|v?\d++)|\d++){1,4}$"
+)
+_OTHER_SECRET_KEY: Final = re.compile(
+    r"(password|passwd|secret|token|apikey|snmp_community|(smtp|ftp|db|bind|proxy)(pass|pw))$"
+)
+_HARMLESS_KEY: Final = re.compile(
+    r"(^|_)((public|publishable|site|sort|meta|cache|primary|foreign|hot|shortcut|issue|project)_keys?"
+    r"|(page|next)_token|(lost|forgot|change|show)_password)$"
+)
+_KEY_CHARS_MAX: Final = 200
 _COUNT_COLUMN: Final = re.compile(r"(num|number_of|count|total)_\w+_(as|by|per|with)_")
 _PERSONAL_COLUMN: Final = re.compile(
     r"(^|_)(e_?mail(_address)?|(tele)?phone(_number)?|mobile|(first|last|full|given|family|middle|legal)_?name|surname"
@@ -77,6 +89,23 @@ def looks_secret(column: str, table: str = "", types: Mapping[str, str] | None =
     if _VARIABLES_TABLE.search(words(table)):
         return name == "value"
     return bool(_SESSION_TABLE.search(words(table))) and type_name != "uuid" and _is_session_key(name, types)
+
+
+@lru_cache(maxsize=4096)
+def is_secret_key(name: str, *, is_setting: bool = False, is_number: bool = False) -> bool:
+    """Return whether the name of a setting, or of a key in a document, ends like that of a secret.
+
+    Only the end counts, because many settings are about passwords, such as `password_reset_subject`.
+    """
+    if len(name) > _KEY_CHARS_MAX or " " in name:
+        return False
+    name = _KEY_VARIANT.sub("", words(name).strip("_"))
+    if _HARMLESS_COLUMN.search(name) or _HARMLESS_KEY.search(name) or (is_number and name.endswith("tokens")):
+        return False
+    if _OTHER_SECRET_KEY.search(name) or (is_setting and name.endswith("_key")):
+        return True
+    parts = name.split("_")
+    return any(_SECRET_COLUMN.fullmatch("_".join(parts[-count:])) for count in (1, 2))
 
 
 def _is_session_key(name: str, types: Mapping[str, str]) -> bool:

@@ -11,8 +11,10 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.privacy.masks import with_pseudonyms
 from adapters._database.reads.diagnostics import Explain, shown_name
+from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
 from adapters._database.reads.results import Result, with_notes
+from adapters._database.rows.hidden_errors import without_setting_values
 from adapters._database.settings import Settings
 from adapters._database.statement.text import tokenize
 from remit import Call, Read, Rejected
@@ -46,7 +48,11 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         if explain and explain.is_write:
             return await reader.explain_write(explain)
         async with database.reading() as session:
-            return await _read(reader, session, explain.statement if explain else sql, explain)
+            with without_setting_values(database.settings, sql):
+                result = await _read(reader, session, explain.statement if explain else sql, explain)
+        if database.settings.mask_credentials and not explain:
+            return await without_credentials(result, sql, database.settings)
+        return result
     except Rejected as error:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None

@@ -12,7 +12,7 @@ from adapters._database.settings import Settings
 
 RESULT_BYTES_MAX: Final = 60_000
 VALUE_CHARS_MAX: Final = 10_000
-_CUT: Final = "[cut]"
+CUT: Final = "[cut]"
 Result = dict[str, Any]
 
 
@@ -57,14 +57,14 @@ async def _first_rows(columns: Row, rows: AsyncGenerator[Row, None], rows_max: i
             )
             break
         if values != list(row):
-            notes["values"] = f"Values that end in {_CUT} are incomplete. Read them in parts with substr()."
+            notes["values"] = f"Values that end in {CUT} are incomplete. Read them in parts with substr()."
         kept.append(values)
     result = {"columns": list(columns), "rows": kept}
     return result | {"truncated": " ".join(notes.values())} if notes else result
 
 
 def _cut(row: Sequence[str | None], chars_max: int) -> list[str | None]:
-    return [value[:chars_max] + _CUT if value and len(value) > chars_max else value for value in row]
+    return [value[:chars_max] + CUT if value and len(value) > chars_max else value for value in row]
 
 
 def json_size(value: object) -> int:

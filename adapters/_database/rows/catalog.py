@@ -12,7 +12,9 @@ from typing import Final, Literal, Self
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.parts import Part
-from adapters._database.privacy.secret_names import is_unreviewed_secret
+from adapters._database.privacy.credentials import Masker
+from adapters._database.privacy.secret_names import can_hold_text, is_unreviewed_secret
+from adapters._database.privacy.settings_tables import name_columns
 from adapters._database.settings import Settings, quoted
 from adapters._database.statement.clauses import Action
 
@@ -194,6 +196,7 @@ class Table:
         heirs: The quoted names of those tables.
         replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
         has_silent_cascades: A change that a foreign key makes to it fires no triggers.
+        masker: Masks the credentials in its rows for agents, if that is turned on.
     """
 
     schema: str
@@ -218,6 +221,13 @@ class Table:
     policies: Mapping[str, str] = field(default_factory=dict)
     is_filtered: bool = False
     reader_policies: tuple[str, ...] = ()
+    masker: Masker | None = None
+
+    @cached_property
+    def name_columns(self) -> dict[str, str]:
+        """If credentials are masked, its columns that hold the values of settings, each with the one for the names."""
+        texts = [name for name in self.visible if can_hold_text(self.columns[name].base)]
+        return name_columns(texts) if self.masker else {}
 
     @cached_property
     def sql(self) -> str:
@@ -270,7 +280,7 @@ class Table:
 
 
 def _with_privacy(table: Table, settings: Settings) -> Table:
-    """Return the table with `is_masked` and `is_unreviewed` set in its columns."""
+    """Return the table with its masker, and with `is_masked` and `is_unreviewed` set in its columns."""
     types = {name: column.base for name, column in table.columns.items()}
     columns = {}
     for name, column in table.columns.items():
@@ -279,7 +289,8 @@ def _with_privacy(table: Table, settings: Settings) -> Table:
         can_be_secret = not column.is_hidden and (column.is_text or is_document)
         is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
         columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
-    return replace(table, columns=columns)
+    masker = Masker(settings.unmasked_names) if settings.mask_credentials else None
+    return replace(table, columns=columns, masker=masker)
 
 
 class Catalog(Part):

@@ -22,6 +22,10 @@ class Unknown:
     description: str
 
 
+class Masked(Unknown):
+    """Stands for a value with a credential, in a row that an agent gets. Its description is shown instead."""
+
+
 LEFT_OUT: Final = Unknown("left out")
 """Stands in a preview for the old value of a left-out column that a statement assigns."""
 Value = str | Unknown | None

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from adapters._database.rows.catalog import Table, Trigger
-from adapters._database.rows.changes import Row, Unknown, Value, pick
+from adapters._database.rows.changes import Masked, Row, Unknown, Value, pick
 from adapters._database.rows.dialect import Dialect
 from remit import ChangeAction, Fact
 
@@ -20,8 +20,10 @@ def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: in
     """Return a value for a page. Long text is cut to `chars_max` characters."""
     if value is None:
         return None
-    if isinstance(value, Unknown):
-        text: object = f"<known only at the write: {value.description}>"
+    if isinstance(value, Masked):
+        text: object = value.description
+    elif isinstance(value, Unknown):
+        text = f"<known only at the write: {value.description}>"
     elif table.columns[name].is_unreviewed:
         text = "<left out>"
     else:
@@ -49,7 +51,7 @@ def row_name(dialect: Dialect, table: Table, row: Row) -> str:
         names = [name for name in table.visible if isinstance(row.get(name), str)][:_KEYLESS_NAME_COLUMNS]
         return f"{table.label} ({shown_values(dialect, table, names, pick(row, names)) or 'no key'})"
     values = pick(row, key)
-    if any(isinstance(value, Unknown) for value in values):
+    if any(isinstance(value, Unknown) and not isinstance(value, Masked) for value in values):
         return f"{table.label} (new)"
     if len(key) == 1:
         return f"{table.label} {shown(dialect, table, key[0], values[0], _NAME_CHARS_MAX)}"

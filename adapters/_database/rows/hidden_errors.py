@@ -8,7 +8,9 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
 from adapters._database.parts import Part
+from adapters._database.privacy.settings_tables import settings_tables_in
 from adapters._database.rows.catalog import Table
+from adapters._database.settings import Settings
 from remit import Rejected
 
 
@@ -36,10 +38,22 @@ def without_quotations(text: str) -> str:
 
 @contextmanager
 def without_hidden_values(tables: Collection[Table], kind: str) -> Iterator[None]:
-    """Withhold the parts of a message that can quote a value, if one of these tables has a left-out column."""
+    """Withhold the parts of a message that can quote a value, if one of these tables may hold a secret."""
     try:
         yield
     except Rejected as error:
-        if not any(table.hidden for table in tables) or error.__cause__ is None:
+        if not any(table.hidden or table.name_columns for table in tables) or error.__cause__ is None:
             raise
         raise Rejected(error.code, HiddenErrors.of(kind)().cleaned(error, tables)) from None
+
+
+@contextmanager
+def without_setting_values(settings: Settings, sql: str) -> Iterator[None]:
+    """Withhold the value that a failed conversion quotes, if the statement uses the values of a settings table."""
+    try:
+        yield
+    except Rejected as error:
+        uses_values = any(table.value in sql.lower() for table in settings_tables_in(settings, sql))
+        if error.code != "invalid_value" or not uses_values:
+            raise
+        raise Rejected(error.code, without_quotations(error.message)) from None

@@ -9,6 +9,7 @@ from typing import Final
 
 from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.secret_names import looks_secret as looks_secret
+from adapters._database.privacy.settings_tables import with_settings_tables
 from adapters._database.settings import Settings
 from adapters._database.setup.copies import DataFlow
 from adapters._database.setup.plan import SetupError
@@ -51,6 +52,7 @@ def with_leave_out(
     usable = {".".join(name) for name in names if not settings.hides(*name[:2])}
     if to_mask and not to_mask & usable:
         raise SetupError("usage", f"The table of {min(to_mask)} is left out.", "Include it, or remove --mask.")
+    settings = with_settings_tables(settings, {name: flow.types[name] for name in flow.types if name in offered})
     return settings.model_copy(update={"mask": tuple(sorted(masked & usable))})
 
 

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
 from adapters._database.privacy.column_types import Types
-from adapters._database.privacy.secret_names import looks_personal, words
+from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.setup.leave_out import all_names, shown_tables
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.survey import Relation
 
 _NAMES_MAX: Final = 8
-_SETTINGS_TABLE: Final = re.compile(r"(^|_)(settings?|config(uration)?s?|options|store(_rows)?|(user|site)meta)$")
-_VALUE_COLUMNS: Final = ("value", "option_value", "meta_value")
 
 
 def privacy_notes(settings: Settings, types: Types) -> list[str]:
@@ -38,12 +35,21 @@ def privacy_notes(settings: Settings, types: Types) -> list[str]:
             f"These look like personal data, and agents can read them: {name_list(personal)}. To give agents a "
             "pseudonym instead, add --mask TABLE.COLUMN, or --mask COLUMN for every table."
         )
-    stores = (
-        name for name, _ in readable if name[2].lower() in _VALUE_COLUMNS and _SETTINGS_TABLE.search(words(name[1]))
+    return [*notes, _credentials_note(settings)]
+
+
+def _credentials_note(settings: Settings) -> str:
+    if not settings.mask_credentials:
+        return (
+            "Agents can read secrets in settings rows and inside JSON. To mask those that are named like secrets, "
+            "set mask_credentials = true for this database in remit.toml, and run this again."
+        )
+    columns = name_list(entry.rpartition("=")[0] for entry in settings.settings_tables)
+    rows = f", and in the rows of {columns}" if columns else ""
+    return (
+        f"Values that are named like secrets are masked inside JSON and serialized text{rows}. A query that is "
+        "written to extract one can still get it. To prevent that, use --leave-out."
     )
-    if listed := name_list(".".join(name[start:]) for name in stores):
-        notes.append(f"Remit cannot tell whether the settings in {listed} include secrets. If so, use --leave-out.")
-    return notes
 
 
 def describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[str]:

@@ -6,7 +6,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
 from adapters._database.parts import Part
 from adapters._database.settings import Settings
@@ -55,6 +55,11 @@ class Request:
     all_rows: bool | None = None
     policy_settings: Sequence[str] = ()
     are_subscribers_ready: bool = False
+
+    @property
+    def earlier_settings(self) -> dict[str, Any]:
+        """The saved settings, or those with which a newly wrapped database starts."""
+        return dict(self.saved or {"mask_credentials": True})
 
 
 @dataclass(frozen=True)

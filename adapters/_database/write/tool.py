@@ -13,11 +13,12 @@ from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast
-from adapters._database.preview.masked_values import Unmasked
+from adapters._database.preview.masked_values import Unmasked, without_credentials
 from adapters._database.preview.prediction import Mode
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Overlay, RowChange
+from adapters._database.rows.masking import for_agent
 from adapters._database.side_effects import learned, report
 from adapters._database.side_effects.model import Counts, encode
 from adapters._database.side_effects.observer import Observer
@@ -82,11 +83,12 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
 
 
 async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
-    """Return the page's content for an agent, which is without the real values of masked columns."""
+    """Return the page's content for an agent, which is without credentials and the real values of masked columns."""
     found = await forecast(call.client, call.args.statements, Overlay(), for_page=True)
     async with call.client.reading_markers() as session:
         found = await learned.with_findings(session, found)
-    return await describe(call.client, replace(found, unmasked=Unmasked(found.effects)), Overlay())
+    effects = [without_credentials(found.dialect, effect) for effect in found.effects]
+    return await describe(call.client, replace(found, unmasked=Unmasked(effects)), Overlay())
 
 
 def _lost_command_warning(lost: Record) -> str:
@@ -192,8 +194,9 @@ def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, 
         names = table.visible if change.before is None else (*table.visible_key, *change.written)
         if table in unlisted:  # such a statement may have changed the other values again
             names = table.visible_key
+        row = for_agent(found.dialect, change).row
         values = {
-            name: display.shown(found.dialect, table, name, change.row[name], _OUTPUT_CHARS_MAX)
+            name: display.shown(found.dialect, table, name, row[name], _OUTPUT_CHARS_MAX)
             for name in names
             if name in change.row and name in table.visible
         }

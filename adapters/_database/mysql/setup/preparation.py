@@ -152,7 +152,7 @@ def _settings(owner: OwnerLogin, found: Survey, request: Request) -> Settings:
         new_password=lambda: request.new_password() + _ALL_CHARACTER_CLASSES,
     )
     suffix = owner.user.removeprefix(user) if owner.user.startswith(f"{user}@") else ""
-    return Settings(**dict(request.saved or {}) | login_settings(fitted, suffix) | {"url": address.url})
+    return Settings(**request.earlier_settings | login_settings(fitted, suffix) | {"url": address.url})
 
 
 def _login_host(given: str, owners_host: str, saved: Settings | None) -> str:

@@ -216,7 +216,7 @@ def _settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request
         "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
         **login_settings(request, logins.login_suffix(owner)),
     }
-    return Settings(**(dict(saved) if saved else {}) | values)
+    return Settings(**request.earlier_settings | values)
 
 
 def _check_reader(

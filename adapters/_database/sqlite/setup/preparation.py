@@ -71,7 +71,7 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     has_marker = any(each.name == MARKER_TABLE for each in relations)
     if request.saved and request.saved.path != str(path) and not has_marker:
         raise other_database(request.saved)
-    settings = (request.saved or Settings(path=str(path))).model_copy(update={"path": str(path)})
+    settings = Settings(**request.earlier_settings | {"path": str(path)})
     flow = sqlite_data_flow(file)
     settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
     refuse_journal(settings, relations)
