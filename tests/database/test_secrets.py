@@ -11,6 +11,7 @@ from tests.database.writing import Writer
 
 SECRET = """
 api_keys.key authtoken_token.key otp_totp_totpdevice.key user_second_factors.data organizations.hmac_key
+session.sess_id session.vars sessions.sess_data sessions.sessionid
 session_activations.session_id django_session.session_data user_api_keys.key_hash mfa_authenticator.data
 users.otp_backup_codes users.remember_digest ci_variables.value oauth2_provider_grant.code flow_state.auth_code
 User.twoFactorBackupCodes integrations.encrypted_properties users.tokens logins.otp:integer refresh_tokens.parent
@@ -19,7 +20,7 @@ READABLE = """
 users.otp_required_for_login:boolean users.password_automatically_set:bool calls.token_count:integer
 calls.prompt_tokens:integer users.reset_password_sent_at:timestamp api_keys.name api_keys.id:bigint settings.key
 api_keys.token_id orders.idempotency_key accounts.public_key page_views.session_id keywords.value coupons.code
-users.password_strength:enum sessions.id:uuid users.secret_expires:datetime ci_variables.key
+templates.vars users.password_strength:enum sessions.id:uuid users.secret_expires:datetime ci_variables.key
 """
 
 

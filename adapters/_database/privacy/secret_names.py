@@ -39,7 +39,7 @@ _SECRET_TABLE: Final = re.compile(
 _VARIABLES_TABLE: Final = re.compile(r"(^|_)(ci|env|environment)_(\w+_)?variables?$")
 _PLAIN_COLUMN: Final = re.compile(
     r"(\w+_)?(hash|digest|seed)|(hashed_|raw_|bin_|user_)?(key|value|code)|(key_)?data|payload|content|sess|sid|nonce"
-    r"|parent"
+    r"|parent|sess_(id|data)|vars"
 )
 _SESSION_TABLE: Final = re.compile(r"(^|_)sessions?(_activations?|_store)?$")
 _LOGIN_SESSION_COLUMN: Final = re.compile(r"expir|last_activity|payload")
@@ -111,7 +111,7 @@ def is_secret_key(name: str, *, is_setting: bool = False, is_number: bool = Fals
 def _is_session_key(name: str, types: Mapping[str, str]) -> bool:
     """A login session's ID is the value of its cookie, unless the table has a token for that."""
     if name != "id":
-        return name == "session_id"
+        return name in ("session_id", "sessionid")
     others = [words(column) for column in types]
     return any(map(_LOGIN_SESSION_COLUMN.search, others)) and not any(map(_SECRET_COLUMN.search, others))
 
