@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from execution.proposal import IntakeRefused
 
 _REISSUE: Final = "Ask the user for a new token (restart `remit up`, or repeat their `remit token issue`), then retry."
-_RENEW: Final = "renew your access on the console's Access page or with `remit up --new-decision`"
+_RENEW: Final = "an operator must renew your access on the console's Access page, or run `remit up --new-decision`"
 _OPERATOR: Final = "Tell the user: an operator must fix this on the server."
 _QUOTA: Final = "The proposal was not accepted. Tell the user, and retry after `retry_after_s` seconds."
 _NOT_GRANTED: Final = "Ask the user for a token that does; do not look for a workaround."
@@ -30,8 +30,8 @@ RETRY_AFTER_S: Final = 30.0
 
 _FIXES: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "expired": f"The token has expired. Ask the user to start `remit up` or, if it is running, to {_RENEW}. "
-        "Without `remit up`, they repeat their `remit token issue`. Then retry.",
+        "expired": f"The token has expired. Ask the user to start `remit up`. If it is running, {_RENEW}. "
+        "Without `remit up`, the user repeats their `remit token issue`. Then retry.",
         "clock_skew": "The clock of the Remit server or of the token issuer is wrong. " + _OPERATOR,
         "revoked": "This token's authorization was revoked. Stop and tell the user.",
         "issued_before_restore": "Remit was restored from a backup after this token was issued. " + _REISSUE,
@@ -49,8 +49,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "resource_not_granted": "The token does not cover this target. If you mistyped or guessed its name, correct "
         "it. Otherwise ask the user for a token that covers it; do not look for a workaround.",
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
-        "read_not_granted": "The token does not allow reading this system. Ask the user to run `remit up "
-        "--new-decision`, or to issue a token under a new decision that is not limited to single objects.",
+        "read_not_granted": "The token does not allow reading this system. Tell the user that an operator must run "
+        "`remit up --new-decision`, or issue a token under a new decision that is not limited to single objects.",
         "call_already_made": "Some calls of the plan were made before. Remove each of them, or add its `repeat_of`.",
         "duplicate_call": "Two calls of the plan change the same object. Combine them.",
         "not_plannable": "This call cannot be part of a plan. Propose it separately.",
@@ -77,9 +77,9 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). Ask the user to repeat "
         "their `remit token issue`, then retry.",
         "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user. "
-        f"They can {_RENEW}, or connect a connector again.",
+        f"To continue, {_RENEW}. The user of a connector can connect it again.",
         "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user. "
-        f"They can {_RENEW}, or connect a connector again.",
+        f"To continue, {_RENEW}. The user of a connector can connect it again.",
         "too_many_open_commands": "The token's limit of unfinished commands (`--open`) is reached. Retry after one "
         "finishes; query_command_status lists them.",
         "quota_open_commands": "The quota of unfinished commands is reached; pending approvals count toward it. "
@@ -138,8 +138,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "too_many_webhooks": "`notify` may contain only one webhook list. Remove the others.",
         "schedule_beyond_grant": "`publish_at` is later than the token allows. Use an earlier time, or ask the user "
         "for a token that is issued without `--effects`.",
-        "unpublish_not_granted": "This token may not take posts down. The user can allow it with `remit up "
-        "--new-decision` or `remit token issue --unpublish`, or unpublish the post in WordPress.",
+        "unpublish_not_granted": "This token may not take posts down. To allow it, an operator must run `remit up "
+        "--new-decision` or `remit token issue --unpublish`. The user can also unpublish the post in WordPress.",
         "would_cancel_schedule": "This would cancel a version that is approved and scheduled. If the user wants that, "
         "add `replace_scheduled: true`.",
         "too_many_schedules": "You already have `limit` scheduled articles. Ask the user to cancel one, or propose "
