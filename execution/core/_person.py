@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from execution.core._groups import is_group, listed_calls
+from execution.core._undo import undoes
 from execution.core.command import Command, parse_params
 
 PERSON_PARAMETER: Final = "person"
@@ -19,6 +21,19 @@ def requester_of(root: Command) -> str:
     """Return the person who asked for the command themselves, such as an undo, or "" if an agent proposed it."""
     kind, _, name = root.capability_id.partition(":")
     return name if kind == "operator" else ""
+
+
+def undo_requester_of(root: Command) -> str:
+    """Return the person who asked for this undo of a call or plan themselves, or "" for any other command."""
+    if not (requester := requester_of(root)):
+        return ""
+    undoes_plan = is_group(root) and all(call["tool"] == "propose_undo" for call in listed_calls(root))
+    return requester if undoes_plan or undoes(root) else ""
+
+
+def responsible_person(root: Command) -> str:
+    """Return who needs a colleague's approval on a shared server: an undo's requester, or else the agent's person."""
+    return undo_requester_of(root) or person_of(root)
 
 
 def agent_with_person(agent: str, person: str) -> str:

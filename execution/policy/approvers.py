@@ -3,7 +3,7 @@
 Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
 
 * each approver has the approve role for this intent and site, and did not propose the command;
-* on a shared server, no approver's own agent proposed it, unless its system allows that;
+* on a shared server, no approver's own agent proposed it and it is not their own undo, unless its system allows that;
 * each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
 * as many different people approved as the signed text requires;
 * the journal records no withdrawal.
@@ -25,7 +25,7 @@ from capabilities._passkeys import PREFIX, Passkey
 from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_valid_signature
 from execution.core._groups import is_group, listed_calls
-from execution.core._person import person_of
+from execution.core._person import responsible_person, undo_requester_of
 from execution.core.apply import gate_of, step_of
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
@@ -167,7 +167,7 @@ def describe_awaited_approvers(saga: SagaState) -> str:
 def approval_problem(approval: Approval, saga: SagaState, approvers: Approvers) -> str | None:
     """Return why the approval is invalid, or None if it is valid.
 
-    The codes are proposer_cannot_approve, unknown_approver, own_agent, bad_signature, outside_limits,
+    The codes are proposer_cannot_approve, unknown_approver, own_agent, own_undo, bad_signature, outside_limits,
     not_what_was_shown, same_person and too_few.
     """
     refused = (_approver_problem(approval, yes, saga, approvers) for yes in approval.given)
@@ -218,18 +218,18 @@ def _approver_problem(approval: Approval, yes: ApproverSignature, saga: SagaStat
     if approver is None:
         return "unknown_approver"
     if is_forbidden_self_approval(saga.root, name, approvers):
-        return "own_agent"
+        return "own_undo" if undo_requester_of(saga.root) else "own_agent"
     if not approver.has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature):
         return "bad_signature"
     return None if approver.covers_command(saga.root) else "outside_limits"
 
 
 def is_forbidden_self_approval(root: Command, name: str, approvers: Approvers) -> bool:
-    """Whether this approver's own agent proposed the command, and one of its systems does not allow self-approval."""
+    """Whether the command is this approver's own, and one of its systems does not allow self-approval."""
     approver = approvers.get(name)
-    if approver is None or approver.self_approval is None or not person_of(root):
+    if approver is None or approver.self_approval is None or not responsible_person(root):
         return False
-    owner = f"operator:{person_of(root)}"
+    owner = f"operator:{responsible_person(root)}"
     is_owner = owner in approvers and len(distinct_approvers((owner, name), approvers)) == 1
     return is_owner and not _systems_of(root).issubset(approver.self_approval)
 

@@ -28,9 +28,12 @@ class Removal:
     decisions: tuple[str, ...]
 
 
-def record_removal(conn: Connection, act_id: str, removal: Removal, *, by: str) -> None:
-    """Store a removal among the operators' actions."""
-    what = canonical({"name": removal.name, "aliases": list(removal.aliases), "decisions": list(removal.decisions)})
+def record_removal(conn: Connection, act_id: str, removal: Removal, *, by: str, administrator: str = "") -> None:
+    """Store a removal among the operators' actions, with the administrator who made it if that is known."""
+    details = {"name": removal.name, "aliases": list(removal.aliases), "decisions": list(removal.decisions)}
+    if administrator:
+        details["administrator"] = administrator
+    what = canonical(details)
     act = acts.OperatorAct(act_id=act_id, verb=REMOVE, subject=_SUBJECT, by=by, at_ms=removal.at_ms, what=what)
     acts.record(conn, act)
 

@@ -19,6 +19,7 @@ from execution.store import _people
 from execution.store.connection import Connection
 from server._agent_owners import agent_of
 from server._sso.provider import load_refresh_token, save_refresh_token, sso_of
+from server._sso.unrecognized import find_unrecognized
 from server.admin._invitations import FOLDER as INVITATIONS_FOLDER
 from server.admin._operator_config import edit_config, set_passkeys
 from server.configuration._sso.memberships import Membership, changing_memberships, read_memberships
@@ -108,6 +109,12 @@ def name_for_newcomer(config: Config, sign_in: SignIn, used: UsedNames) -> str:
     names = [name for text in (sign_in.account.username, sign_in.account.email) if (name := _as_name(text))]
     ever_linked = {each.person for each in memberships.values()}
     _check_is_nobody_known(config, names, set(used.removed_people) - ever_linked)
+    if find_unrecognized(config, used.removed_people).pausing(sso_of(settings)).names:
+        fix = (
+            "If you already use this server, log in as before and link your account on the Passkeys page. "
+            "Otherwise ask an administrator, who can see the reason with `remit sso status`."
+        )
+        raise CommandFailed("sso_joining_paused", "New people cannot join through single sign-on for now.", fix)
     aliases = [alias for person in settings.operator.values() for alias in person.aliases]
     taken = {*settings.operator, *settings.client, *used.removed_people, *ever_linked}
     taken |= {agent.rpartition(":")[2].partition(".")[0] for agent in (*used.agents, *aliases)}

@@ -10,7 +10,6 @@ from server._sso.approvers import awaits_confirmation, link_of
 from server.configuration._sso.memberships import Standing, read_memberships, standing_of
 from server.configuration.loader import Config
 from server.machine import SystemClock
-from server.operators import KEY_SUFFIX, KEYS_FOLDER
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,9 +42,3 @@ def describe_linked_people(config: Config) -> list[LinkedPerson]:
         )
         people.append(person)
     return people
-
-
-def unlinked_people(config: Config) -> list[str]:
-    """Return the people who have not linked an account, except those whose key file is in the home."""
-    names = sorted(name for name, person in config.settings.operator.items() if person.sso is None)
-    return [name for name in names if not (config.home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}").exists()]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from execution.core._attachments import full_receipt
 from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
@@ -74,17 +74,26 @@ def _restored_plan(saga: SagaState) -> list[str]:
     ]
 
 
+def is_too_outdated_to_run(conn: Connection, saga: SagaState, now_ms: int) -> bool:
+    """Whether the latest comparison found a change because of which nothing would be written."""
+    change = found_change(find_recheck(conn, saga.root.command_id, now_ms))
+    return bool(change) and not _runs_anyway(saga, change)
+
+
+def _runs_anyway(saga: SagaState, change: dict[str, Any]) -> bool:
+    if "call" in change:
+        return bool(change["runs_anyway"])
+    receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
+    return any(receipt.data.get(ADVISORY_FIELD) for receipt in receipts)
+
+
 def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
     if not (change := found_change(find_recheck(conn, saga.root.command_id, now_ms))):
         return []
-    if "call" in change:
-        what, runs_anyway = f"The diff of call {change['call']}", change["runs_anyway"]
-    else:
-        receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
-        what, runs_anyway = "This diff", any(receipt.data.get(ADVISORY_FIELD) for receipt in receipts)
-    effect = (
-        "the call runs on the new content" if runs_anyway else "nothing is written: ask the agent to propose it again"
-    )
+    what = f"The diff of call {change['call']}" if "call" in change else "This diff"
+    effect = "nothing is written: ask the agent to propose it again"
+    if _runs_anyway(saga, change):
+        effect = "the call runs on the new content"
     return [f"{what} is out of date, because the value changed after it was made. If you approve, {effect}."]
 
 

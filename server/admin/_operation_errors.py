@@ -13,6 +13,7 @@ _AUTH: Final = frozenset(
     {
         "proposer_cannot_approve",
         "own_agent",
+        "own_undo",
         "unknown_approver",
         "bad_signature",
         "not_what_was_shown",
@@ -36,6 +37,10 @@ _REFUSALS: Final = {
     "proposer_cannot_approve": ("you cannot approve your own proposal", "Ask another approver."),
     "own_agent": (
         "you cannot approve your own agent's change on a shared server",
+        "Ask another approver. An administrator can allow it with `remit people self-approval SYSTEM`.",
+    ),
+    "own_undo": (
+        "you asked for this undo, so on a shared server someone else must approve it",
         "Ask another approver. An administrator can allow it with `remit people self-approval SYSTEM`.",
     ),
     "outside_limits": ("you cannot approve proposals for this intent or site", "Ask another approver."),

@@ -178,13 +178,20 @@ async def approve(
         raise CommandFailed("unknown_operator", f"No operator {name} is configured.", fix, ExitCode.AUTH)
     check_role(settings, name, OperatorVerb.APPROVE)
     _check_key_approves(settings, name, signature)
-    async with explain_refusals():
-        decided = await at.operations().approve(
-            shown.approval.root_id,
-            content_hash=content_hash,
-            operator=f"operator:{name}",
-            signature=signature,
-            approvers=approvers_of(settings),
-            after=after,
-        )
+    try:
+        async with explain_refusals():
+            decided = await at.operations().approve(
+                shown.approval.root_id,
+                content_hash=content_hash,
+                operator=f"operator:{name}",
+                signature=signature,
+                approvers=approvers_of(settings),
+                after=after,
+            )
+    except CommandFailed as error:
+        if error.code in ("own_agent", "own_undo"):
+            from server.admin._team.self_approval import whom_to_ask
+
+            error.fix = whom_to_ask(settings, shown.saga)
+        raise
     return approval_view(replace(shown.saga, approvals=(decided,)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -28,6 +29,14 @@ if TYPE_CHECKING:
 
 operator = new_command_group("Invite, list and remove the people who approve.")
 Name = Annotated[str, typer.Argument(help="Name of the operator, e.g. ben.")]
+AdministratorOption = Annotated[
+    str | None,
+    typer.Option(
+        "--operator",
+        metavar="NAME|FILE",
+        help="Your name or key file, for the record (default: REMIT_OPERATOR_KEY, then the home's only key).",
+    ),
+]
 INVITATION_S_MAX: Final = 30 * 86_400
 _NO_LONGER_VALID: Final = "Approvals, rules and decisions signed by this {} are no longer valid."
 
@@ -225,6 +234,7 @@ def remove(
     passkey: Annotated[
         str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit operator ls`).")
     ] = None,
+    administrator: AdministratorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
@@ -246,21 +256,23 @@ def remove(
             output.show({"operator": name, "removed": "invitation"}, text_line(f"Cancelled the invitation for {name}."))
             return
         else:
-            details, lines = await _remove_operator(at, name)
+            details, lines = await _remove_operator(at, name, administrator)
             output.show({"operator": name, "removed": "operator", **details}, *map(text_line, lines))
+            await note_joining(at, output)
         note_other_hosts(at, output)
 
     with_installation(home, run_remove, urgent=True)
 
 
-async def _remove_operator(at: Installation, name: str) -> tuple[dict[str, Any], list[str]]:
+async def _remove_operator(at: Installation, name: str, key: str | None) -> tuple[dict[str, Any], list[str]]:
     """Remove the operator, and return what became of their agents, as JSON data and as text."""
     from server.admin._team import removal
 
+    administrator = removal.administrator_name(at.config, key)
     if at.config.settings.team.is_shared:
-        ended = await removal.remove_person(at, name)
+        ended = await removal.remove_person(at, name, administrator)
         return {"ended": asdict(ended)}, ended.lines(name)
-    await removal.remove_account(at, name)
+    await removal.remove_account(at, name, administrator)
     agents = await at.store.read(lambda conn: removal.agents_with_access(at, name, conn))
     said = f"Removed operator {name}. {_NO_LONGER_VALID.format('operator')}"
     if not agents:
@@ -272,3 +284,14 @@ async def _remove_operator(at: Installation, name: str) -> tuple[dict[str, Any],
 def note_other_hosts(at: Installation, output: Output) -> None:
     if at.config.uses_postgresql:
         output.note("If workers or consoles run on other hosts, copy the [operator] sections to their remit.toml.")
+
+
+async def note_joining(at: Installation, output: Output) -> None:
+    """After people were added or removed, say if newcomers cannot join through single sign-on."""
+    if at.config.settings.sso is None:
+        return
+    from server._sso.unrecognized import describe_pause, load_unrecognized
+
+    with suppress(CommandFailed):  # the change was made, and `remit doctor` reports unreadable records
+        for line in describe_pause((await load_unrecognized(at)).pausing(at.config.settings.sso)):
+            output.note(advice_with_home(line))

@@ -12,7 +12,7 @@ import typer
 from _remit import _files
 from server.cli._people.wording import describe_access
 from server.cli.help_text import new_command_group
-from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home
+from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
 from server.cli.output import Output, render_table, text_line
 from server.exits import CommandFailed, ExitCode
 
@@ -47,7 +47,11 @@ def setup(
         typer.Option("--trust-approvers/--confirm-approvers", help="Let the provider alone create approvers."),
     ] = None,
     invited_only: Annotated[
-        bool | None, typer.Option("--invited-only/--any-member", help="Accept only invited people's accounts.")
+        bool | None,
+        typer.Option(
+            "--invited-only/--any-member",
+            help="Accept only invited people's accounts, or any member's even though some people never linked theirs.",
+        ),
     ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
@@ -61,6 +65,7 @@ def setup(
 
     from server._sso.provider import redirect_uri
     from server._sso.setup import changed_section, checked_with_provider, mapped_groups, save_section
+    from server._sso.unrecognized import load_unrecognized
     from server.configuration.loader import load_config
 
     config = load_config(home)
@@ -73,6 +78,9 @@ def setup(
         "invited_only": invited_only,
         "group": mapped_groups(config.settings, use or (), approve or (), distinct_values(drop_group)),
     }
+    if invited_only is False:
+        accepted = with_installation(home, load_unrecognized, urgent=True)
+        changes |= {"accepted_unlinked": accepted.current, "accepted_removed": accepted.removed}
     if scopes is not None:
         changes["scopes"] = distinct_values(["openid", *scopes.split()])
     if check_every is not None:
@@ -91,15 +99,21 @@ def setup(
 def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Show the provider, the groups and the linked people."""
     from server._sso.provider import redirect_uri, sso_of
-    from server._sso.report import describe_linked_people, unlinked_people
+    from server._sso.report import describe_linked_people
+    from server._sso.unrecognized import describe_pause, load_unrecognized, unlinked_people
     from server.configuration.loader import load_config
 
     config, output = load_config(home), Output(as_json)
     section, uri = sso_of(config.settings), redirect_uri(config.settings)
     people, unlinked = describe_linked_people(config), unlinked_people(config)
+    unrecognized = with_installation(home, load_unrecognized, urgent=True)
+    pausing = unrecognized.pausing(section)
     approvers = "You confirm each approver with `remit sso confirm NAME CODE`."
     if section.trust_approvers:
-        approvers = "The provider alone can create approvers and add their passkeys."
+        approvers = (
+            "The provider alone can create approvers and add their passkeys. "
+            "Someone with two accounts there can approve their own changes."
+        )
     lines = (
         f"Provider: {section.issuer}",
         f"Redirect URI: {uri}",
@@ -114,12 +128,20 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
     shown = [*map(text_line, lines), render_table(("group", "uses agents on", "approves on"), groups)]
     if people:
         shown += [text_line(""), render_table(("person", "email", "checked", "state"), map(_person_row, people))]
-    document = {"redirect_uri": uri, "people": list(map(asdict, people)), "unlinked": unlinked}
+    document = {
+        "redirect_uri": uri,
+        "people": list(map(asdict, people)),
+        "unlinked": unlinked,
+        "joining_paused_by": pausing.names,
+    }
     output.show(section.model_dump(mode="json") | document, *shown)
-    if unlinked:
+    if set(unlinked) - set(pausing.current):
         output.note(f"Ask these people to link their account on the console's Passkeys page: {', '.join(unlinked)}.")
-        if not section.invited_only:
-            output.note("Until then, they could join again under another name. --invited-only prevents that.")
+    for line in describe_pause(pausing):
+        output.note(with_home(line, home))
+    if unrecognized.names and not pausing.names and not section.invited_only:
+        names = ", ".join(unrecognized.names)
+        output.note(f"If the provider has {names} in one of these groups, they can join under another name.")
 
 
 @sso.command("confirm")
@@ -131,7 +153,8 @@ def confirm(
 ) -> None:
     """Confirm an approver, or an approver's new passkey.
 
-    Make sure that the codes come from that person. Their other unconfirmed passkeys are removed.
+    Make sure that the codes come from that person, and that they have no other name in Remit.
+    Their other unconfirmed passkeys are removed.
     """
     from server._sso.approvers import confirm_person
     from server.configuration.loader import load_config

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.admin.lookup import find_status
+from server.admin.lookup import find_status, saga_of
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, text_line
 from server.configuration.roles import OperatorVerb
@@ -32,6 +32,7 @@ def undo(
     """
 
     async def run_undo(at: Installation) -> None:
+        from server.admin._team.self_approval import is_barred_as_owner, whom_to_ask
         from server.admin._undo import start_undo
 
         async with acting_operator(at, operator, OperatorVerb.REPEAT).attempt(command, reason="undo") as by:
@@ -42,7 +43,11 @@ def undo(
             text = f"Already undone by {own}."
         else:
             opening = "Already proposed as" if proposed.deduplicated else "Proposed"
-            text = with_home(f'{opening} {own}, "{view.short_title}". To approve it, run `remit approve {own}`.', home)
+            settings, saga = at.config.settings, await saga_of(at, own)
+            advice = f"To approve it, run `remit approve {own}`."
+            if is_barred_as_owner(settings, saga.root, by.removeprefix("operator:")):
+                advice = f"Someone else must approve it. {whom_to_ask(settings, saga)}"
+            text = with_home(f'{opening} {own}, "{view.short_title}". {advice}', home)
         data = {"command_id": own, "undoes": proposed.undoes, "deduplicated": proposed.deduplicated}
         Output(as_json).show({**data, "not_undone": proposed.left}, *map(text_line, (*proposed.left, text)))
 

@@ -8,7 +8,7 @@ or removed text, must be approved one at a time. The usual rules on who may appr
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 import typer
@@ -19,6 +19,7 @@ from execution.core._order import proposal_order
 from execution.policy.approvers import approvers_needed
 from execution.store import authority, pending
 from server.admin import approvals
+from server.admin._recheck import is_outdated, recheck_selection
 from server.admin._selection import Selection
 from server.cli.output import Output, on_terminal, render_fields, text_line
 from server.exits import CommandFailed, ExitCode
@@ -32,6 +33,8 @@ if TYPE_CHECKING:
 _WHY: Final = {
     "risk_not_low": "its decision or [policy] rates it above low risk; select several in the console instead",
     "needs_own_look": "it has content warnings that this list cannot show",
+    "out_of_date": "it is out of date, so nothing would be written",
+    "follows_outdated_call": "it may depend on an earlier call that is out of date",
     "needs_others": "it needs more than one approver",
 }
 
@@ -84,7 +87,8 @@ async def approve_many(
     Without `hashes`, prompt for confirmation. Without `key`, only list them.
     """
     waiting = await at.store.read(lambda conn: pending.awaiting_approval(conn, at.tenant, chosen, limit))
-    items = [await _load_item(at, command_id) for command_id in waiting]
+    await recheck_selection(at, waiting)
+    items = _hold_after_outdated([await _load_item(at, command_id) for command_id in waiting])
     documents = [item.document() for item in items]
     if key is None or not items:
         output.show({"items": documents}, *_render_items(documents))
@@ -127,7 +131,22 @@ async def _load_item(at: Installation, command_id: str) -> BulkApprovalItem:
         return BulkApprovalItem(shown=shown, apart="risk_not_low")
     if approvers_needed(shown.saga) > 1:
         return BulkApprovalItem(shown=shown, apart="needs_others")
+    if await is_outdated(at, shown):
+        return BulkApprovalItem(shown=shown, apart="out_of_date")
     return BulkApprovalItem(shown=shown, apart="needs_own_look" if shown.needs_individual_approval() else None)
+
+
+def _hold_after_outdated(items: Sequence[BulkApprovalItem]) -> list[BulkApprovalItem]:
+    """Exclude an agent's later calls to the same system, which the failure of the outdated call would have held."""
+    outdated = [item.shown.saga.root for item in items if item.apart == "out_of_date"]
+
+    def follows_one(item: BulkApprovalItem) -> bool:
+        root = item.shown.saga.root
+        earlier = (each for each in outdated if proposal_order(each) < proposal_order(root))
+        sequences = {(each.principal, each.object_kind, each.site) for each in earlier}
+        return item.apart is None and (root.principal, root.object_kind, root.site) in sequences
+
+    return [replace(item, apart="follows_outdated_call") if follows_one(item) else item for item in items]
 
 
 async def _approve_item(selection: Selection, item: BulkApprovalItem, key: OperatorKey) -> str | None:

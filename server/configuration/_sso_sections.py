@@ -43,6 +43,10 @@ class SsoSection(ConfigSection):
     """Let the provider create approvers and add their passkeys, without `remit sso confirm`."""
     invited_only: bool = False
     """Accept only accounts that an invited person has linked."""
+    accepted_unlinked: tuple[str, ...] = ()
+    """People without a linked account who do not keep newcomers from joining. `--any-member` writes this."""
+    accepted_removed: tuple[str, ...] = ()
+    """Removed people who never linked an account and do not keep newcomers from joining."""
     group: dict[str, GroupSection] = Field(default_factory=dict)
     """Groups, by the name or ID that the provider sends."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -21,10 +21,11 @@ from server.admin import approvals
 from server.admin._access import agents_access
 from server.admin._server_problems import server_problems
 from server.console._loosening import load_loosening
+from server.console._overlap import earlier_conflicts
 from server.console._queue import queue_items
 from server.console._undo import undo_offer
 from server.console._visibility import can_see
-from server.console.pending import cleared_cookie_name, load_attention
+from server.console.pending import Attention, cleared_cookie_name, load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs.outages import current_outages
 
@@ -56,11 +57,14 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     elsewhere = {*needs.command_ids, *(row.command_id for row in needs.proposals)}
     unlisted = Counter((row.principal, row.site) for row in needs.proposals)
     unlisted -= Counter((row.principal, row.site) for row in listed)
+    items = await queue_items(visit, [row.command_id for row in listed])
     return render_page(
         "inbox.html",
         visit,
         needs=needs,
-        items=await queue_items(visit, [row.command_id for row in listed]),
+        items=items,
+        conflicts=earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
+        selection_results=_selection_results(visit.session.selection, views, needs),
         unlisted=unlisted,
         views=views,
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
@@ -74,6 +78,28 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         cleared_cookie=cleared_cookie_name(visit),
         technical=approvals.FOR_MACHINES | approvals.SHOWN_SEPARATELY,
     )
+
+
+def _selection_results(selection: Sequence[str], views: Mapping[str, CommandView], needs: Attention) -> str:
+    """Count the results of the latest selection, while one of its commands needs attention."""
+    if len(selection) < 2 or set(selection).isdisjoint(needs.command_ids):
+        return ""
+    held = {*needs.held, *(row.command_id for row in needs.proposals)}
+
+    def result_of(view: CommandView) -> str:
+        if view.command_id in needs.failed:
+            return "went wrong"
+        if view.command_id in held:
+            return "held"
+        if view.reviews or view.command_id in needs.unknown:
+            return "unresolved"
+        if not view.done:
+            return "not finished"
+        return "done" if view.state == "SUCCESS" else "not done"
+
+    counts = Counter(result_of(views[each]) for each in selection if each in views)
+    results = ", ".join(f"{count} {result}" for result, count in counts.items())
+    return f"Of the {len(selection)} that you approved together: {results}."
 
 
 async def load_views(visit: OperatorRequest, command_ids: Sequence[str]) -> list[CommandView]:

@@ -29,6 +29,19 @@ async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: S
     return []
 
 
+def earlier_conflicts(listed: Sequence[approvals.RequestScreen]) -> dict[str, str]:
+    """Return, by command ID, the title of an earlier call in the list that is known to change one of its objects."""
+    titles: dict[tuple[str, str, str], str] = {}
+    conflicts = {}
+    for shown in listed:
+        root = shown.saga.root
+        objects = [(root.object_kind, root.site, key) for key in sorted(_objects(shown) or ())]
+        if shared := [each for each in objects if each in titles]:
+            conflicts[root.command_id] = titles[shared[0]]
+        titles |= dict.fromkeys(objects, shown.title)
+    return conflicts
+
+
 def _objects(shown: approvals.RequestScreen) -> set[str] | None:
     """Return the keys of all the objects that a call changes, or None if it does not give them."""
     results = signed_results(shown)

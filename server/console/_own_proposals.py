@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from execution.core._agent_withdrawal import withdrawal_obstacle
-from execution.core._person import person_of
-from execution.core.command import SagaState
+from execution.core._person import responsible_person
+from execution.core.command import Command, SagaState
 from server.admin.approvals import explain_refusals
 from server.admin.lookup import saga_of
 from server.admin.signing import OPERATOR
@@ -14,10 +14,15 @@ from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 
 
+def is_own(visit: OperatorRequest, root: Command) -> bool:
+    """Whether, on a shared server, the person's agent proposed the command or they asked for it as an undo."""
+    return visit.at.config.settings.team.is_shared and responsible_person(root) == visit.operator
+
+
 def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | None:
     """Return why the person cannot withdraw the command, or None if they can."""
     root = saga.root
-    if person_of(root) != visit.operator:
+    if not is_own(visit, root):
         return "It was not proposed by your agent."
     if root.is_terminal:
         return "It has already ended."

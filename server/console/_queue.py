@@ -23,8 +23,10 @@ from server.admin import approvals
 from server.admin._approval_request import missing_diff_note
 from server.admin._call_summary import summarize_call
 from server.admin._plan_screen import PlanApprovalScreen
+from server.admin._recheck import is_outdated, recheck_selection
 from server.admin._revisions import compare_with_rejected
 from server.admin._selection import Selection
+from server.admin.signing import OPERATOR
 from server.console._change import Change, change_of
 from server.console._visibility import can_see, without_hidden_commands
 from server.console.pending import load_attention
@@ -122,6 +124,8 @@ async def _queue_item(visit: OperatorRequest, shown: approvals.RequestScreen) ->
 async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScreen, change: Change | None) -> str:
     if isinstance(shown, PlanApprovalScreen):
         return f"A plan of {len(shown.group.calls)} call{'s' * (len(shown.group.calls) != 1)}."
+    if await is_outdated(visit.at, shown):
+        return "It is out of date, so nothing would be written."
     if shown.high_risk:
         return "It is high-risk."
     if shown.unauthorized:
@@ -160,6 +164,7 @@ async def approve_selection(visit: OperatorRequest, form: Mapping[str, str]) -> 
     """Approve each selected proposal that is still as it was shown, and report the others."""
     views, approved, notes = await selected_views(visit, form, (_SELECTED,)), [], []
     selection, interrupted = Selection(visit.at), set[tuple[str, str, str]]()
+    await recheck_selection(visit.at, [view.command_id for view in views], OPERATOR + visit.operator)
     for view in views:
         title, sequence = quoted_title(view), (view.principal, view.object_kind, view.site)
         if sequence in interrupted:
@@ -175,7 +180,8 @@ async def approve_selection(visit: OperatorRequest, form: Mapping[str, str]) -> 
     if not approved:
         raise CommandFailed("not_approved", summary, "Reload the page.")
     visit.session.remember_decision(approved)
-    visit.session.told = summary
+    visit.session.selection = approved
+    visit.session.told = f"{summary} The results appear below."
     return "/queue"
 
 
@@ -184,6 +190,8 @@ async def _approve_proposal(
 ) -> list[str]:
     """Approve one proposal, and return what it still waits for."""
     shown = await approvals.load_pending_approval(visit.at, command_id)
+    if await is_outdated(visit.at, shown):
+        raise CommandFailed("out_of_date", "it is out of date. Reject it, and ask the agent to propose it again.")
     if reason := (await _queue_item(visit, shown)).excluded:
         raise CommandFailed("not_confirmed", f"approve it on its own page. {reason}")
     content_hash, signature = form[_SELECTED + command_id], form.get(f"signature-{command_id}", "")

@@ -15,7 +15,7 @@ from starlette.responses import RedirectResponse, Response
 
 from execution.admission.history import load_object_state
 from execution.core._groups import link_of
-from execution.core._person import person_of
+from execution.core._person import responsible_person
 from execution.core._undo import undoes
 from execution.core.command import Command, Review, SagaState
 from execution.core.kinds import kind_of
@@ -49,7 +49,7 @@ from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
 from server.console._overlap import overtaken
-from server.console._own_proposals import obstacle_to_withdrawal
+from server.console._own_proposals import is_own, obstacle_to_withdrawal
 from server.console._people import people_page
 from server.console._queue import calls_shown, change_shown, sequence_of
 from server.console._rules import rules_page
@@ -208,6 +208,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         message=signing.approval_message(statement),
         may=_allowed_actions(visit),
         approvers=_offered_approvers(visit, shown.saga),
+        is_own=is_own(visit, shown.saga.root),
         can_withdraw=obstacle_to_withdrawal(visit, shown.saga) is None,
     )
 
@@ -215,7 +216,9 @@ async def approval_page(visit: OperatorRequest) -> Response:
 def _offered_approvers(visit: OperatorRequest, saga: SagaState) -> tuple[str, ...]:
     """Return who gets the buttons to decide. A command's own person gets one to withdraw it instead."""
     settings = visit.at.config.settings
-    return possible_approvers(settings, saga) if person_of(saga.root) else approvers_for(settings, saga.root)
+    if settings.team.is_shared and responsible_person(saga.root):
+        return possible_approvers(settings, saga)
+    return approvers_for(settings, saga.root)
 
 
 async def _failed_decisions(visit: OperatorRequest) -> list[CommandView]:

@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import Final
 
 from execution.core._groups import GROUP, link_of
-from execution.core._person import person_of
+from execution.core._person import responsible_person
 from execution.core.states import Blocker, ReviewKind
 from execution.store import _attention, pending, registry
 from execution.store._attention import WaitingRequest
@@ -35,7 +35,7 @@ class Attention:
     """What one operator can act on. A command is in at most one of the lists of IDs.
 
     `more_reviews` counts similar reviews that are not listed, and `for_others` what only other operators can act on.
-    `own` lists the proposals of this person's agents that wait for someone else. They are not counted.
+    `own` lists the proposals of this person and their agents that wait for someone else. They are not counted.
     """
 
     proposals: list[WaitingRequest]
@@ -128,7 +128,7 @@ def _own_proposals(
         return []
     listed = {each.command_id for each in approvable}
     roots = (registry.find(conn, each.command_id) for each in waiting if each.command_id not in listed)
-    return [root.command_id for root in roots if root and person_of(root) == visit.operator][:LISTED_MAX]
+    return [root.command_id for root in roots if root and responsible_person(root) == visit.operator][:LISTED_MAX]
 
 
 def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:

@@ -15,7 +15,7 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
-from execution.core._person import agent_with_person, person_of, requester_of
+from execution.core._person import agent_with_person, person_of, requester_of, undo_requester_of
 from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
@@ -125,5 +125,6 @@ _TEMPLATES.globals |= {
     "gist": event_summary,
     "person_of": person_of,
     "requester_of": requester_of,
+    "undo_requester_of": undo_requester_of,
     "agent_with_person": agent_with_person,
 }

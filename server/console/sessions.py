@@ -31,7 +31,8 @@ class ConsoleSession:
 
     The operator logged in with `passkey`, or else with `key`. `asked` holds actions awaiting a signature, and `told`
     is the message to show on the next page. `upload` is the action that awaits its file, and `rejections` a
-    selection that awaits its signature. `decided` lists the commands whose results the inbox shows.
+    selection that awaits its signature. `decided` lists the commands whose results the inbox shows, and
+    `selection` those of the latest decision if it approved a selection.
 
     After single sign-on, `account_id` names the account, and any of the operator's passkeys can sign. `may_link` is
     set once the operator has signed `link_statement`.
@@ -48,6 +49,7 @@ class ConsoleSession:
     passkey: Passkey | None = None
     rejections: list[OperatorAct] = field(default_factory=list)
     decided: list[str] = field(default_factory=list)
+    selection: list[str] = field(default_factory=list)
     account_id: str | None = None
     may_link: bool = False
 
@@ -63,6 +65,7 @@ class ConsoleSession:
 
     def remember_decision(self, command_ids: Sequence[str]) -> None:
         """Keep the commands of this decision, followed by a few earlier ones."""
+        self.selection = []
         self.decided = list(dict.fromkeys([*command_ids, *self.decided]))[: max(len(command_ids), _DECIDED_KEPT)]
 
     def take_pending_message(self) -> str:

@@ -80,6 +80,30 @@ async def test_a_removed_person_does_not_return_by_signing_in(server):
     assert refusal(await server.person("finn", "staff").signs_in()) == "sso_not_invited"
 
 
+async def test_nobody_joins_while_remit_could_mistake_a_known_person_for_a_newcomer(server):
+    eva = await server.person("eva", "staff").enrolls()
+    unrelated = server.person("u7", "staff")
+    removed = await server.run("operator", "remove", "dan", as_json=False)
+    assert refusal(await unrelated.signs_in()) == "sso_joining_paused"
+    assert "--any-member" in removed.stdout + removed.stderr
+    assert (await eva.signs_in()).status_code == 200
+    assert (await server.run("sso", "setup", "--check-every", "6m")).document["joining_paused_by"] == ["dan"]
+    assert (await server.run("sso", "setup", "--any-member")).document["joining_paused_by"] == []
+    assert (await unrelated.signs_in()).status_code == 200
+
+    # Without a key in the home, they are like invited people.
+    for name in ("ben", "carla"):
+        (server.desk.home / f"operators/{name}.pem").unlink()
+    assert refusal(await unrelated.signs_in()) == "sso_joining_paused"
+    await server.person("u1", "dba").links("carla")
+    assert (await server.run("sso", "status")).document["joining_paused_by"] == ["ben"]
+    await server.run("sso", "setup", "--any-member")
+    await server.run("people", "remove", "carla")
+    assert (await unrelated.signs_in()).status_code == 200
+    await server.run("people", "remove", "ben")
+    assert refusal(await unrelated.signs_in()) == "sso_joining_paused"
+
+
 async def test_an_existing_person_links_with_their_own_signature(server):
     carla = server.person("u1", "dba", "sales leads")
     await carla.logs_in("carla")

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from capabilities.errors import KeyFileError
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
@@ -29,9 +30,11 @@ from server.admin import tokens
 from server.admin._invitations import cancel_invitation
 from server.admin._operation_errors import explain_refusals
 from server.admin._operator_config import remove_operator
+from server.configuration.loader import Config
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
+from server.operators import operator_with_key
 
 
 @dataclass(slots=True, kw_only=True)
@@ -74,7 +77,20 @@ class Ended:
         return lines or [f"{name} was already removed, and nothing was left to end."]
 
 
-async def remove_person(at: Installation, name: str) -> Ended:
+def administrator_name(config: Config, named: str | None) -> str:
+    """Return the owner of the named or default key, or "" without one: a removal needs no key.
+
+    Raises CommandFailed or KeyFileError if a key was named and cannot be used.
+    """
+    try:
+        return operator_with_key(config, named).name
+    except (CommandFailed, KeyFileError):
+        if named is not None:
+            raise
+        return ""
+
+
+async def remove_person(at: Installation, name: str, administrator: str = "") -> Ended:
     """Remove a person with everything that acts for them, or finish an earlier removal. Raises CommandFailed."""
     ended = Ended(account=name in at.config.settings.operator)
     reason = f"{name} was removed"
@@ -83,7 +99,7 @@ async def remove_person(at: Installation, name: str) -> Ended:
     ended.invitation = await cancel_invitation(at, name)
     if ended.account:
         await _end_everything(at, name, reason, ended)  # first, so that an interruption leaves the person listed
-        await remove_account(at, name)
+        await remove_account(at, name, administrator)
     elif await removed_at_ms(at, name) is None and not await _has_decisions(at, name):
         if ended.invitation:
             return ended
@@ -93,7 +109,7 @@ async def remove_person(at: Installation, name: str) -> Ended:
     return ended
 
 
-async def remove_account(at: Installation, name: str) -> None:
+async def remove_account(at: Installation, name: str, administrator: str = "") -> None:
     """Delete the person from remit.toml, after recording which agents were theirs. Raises CommandFailed."""
     remove_operator(at.config.home, name, dry_run=True)
 
@@ -104,7 +120,7 @@ async def remove_account(at: Installation, name: str) -> None:
             aliases=at.config.settings.operator[name].aliases,
             decisions=tuple(each.decision_id for each in decisions_of(at, name, conn)),
         )
-        _people.record_removal(conn, at.ids.new("act"), removal, by=ITSELF)
+        _people.record_removal(conn, at.ids.new("act"), removal, by=ITSELF, administrator=administrator)
 
     await at.store.transact(record)
     remove_operator(at.config.home, name)

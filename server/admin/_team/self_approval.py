@@ -58,7 +58,7 @@ def describe_policy(settings: Settings) -> str:
 
 
 def is_barred_as_owner(settings: Settings, root: Command, name: str) -> bool:
-    """Whether the operator cannot approve the command because their own agent proposed it."""
+    """Whether the operator cannot approve the command because it is their own undo or their own agent's."""
     return is_forbidden_self_approval(root, PERSON + name, approvers_of(settings))
 
 
@@ -71,3 +71,11 @@ def possible_approvers(settings: Settings, saga: SagaState) -> tuple[str, ...]:
         if not is_proposer(saga, (name, *settings.operator[name].aliases))
         and not is_forbidden_self_approval(saga.root, PERSON + name, approvers)
     )
+
+
+def whom_to_ask(settings: Settings, saga: SagaState) -> str:
+    """Tell someone who cannot approve their own command who can."""
+    names = possible_approvers(settings, saga)
+    if not names:
+        return "Nobody else can yet: an administrator can run `remit people invite` or `remit people self-approval`."
+    return f"Ask {' or '.join(names)}, at {settings.team.url}/approvals/{saga.root.command_id}"

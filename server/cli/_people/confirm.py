@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._operator import note_other_hosts
+from server.cli._operator import note_joining, note_other_hosts
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
@@ -44,5 +44,6 @@ def confirm(
         lines = [f"{name} can now {describe_access(people[name].model_dump())}." for name in codes]
         output.show({"confirmed": list(codes)}, *map(text_line, lines))
         note_other_hosts(at, output)
+        await note_joining(at, output)
 
     with_installation(home, run_confirm)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._operator import note_other_hosts
+from server.cli._operator import AdministratorOption, note_joining, note_other_hosts
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 def remove(
     name: Annotated[str, typer.Argument(help="Name of the person, e.g. ann.")],
+    operator: AdministratorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
@@ -25,18 +26,13 @@ def remove(
     It takes effect at once, without a restart. Their finished changes stay, and can still be undone. If the command is
     interrupted, run it again.
     """
-    from server.admin._team.removal import remove_person
+    from server.admin._team.removal import administrator_name, remove_person
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
-        ended = await remove_person(at, name)
+        ended = await remove_person(at, name, administrator_name(at.config, operator))
         output.show({"name": name, "ended": asdict(ended)}, *map(text_line, ended.lines(name)))
         note_other_hosts(at, output)
-        sso, person = at.config.settings.sso, at.config.settings.operator.get(name)
-        if sso and not sso.invited_only and person and person.sso is None:
-            output.note(
-                f"{name} had not linked a single sign-on account, so Remit can refuse it only by its name. "
-                "Remove them from the groups at your provider too."
-            )
+        await note_joining(at, output)
 
     with_installation(home, run_remove, urgent=True)

@@ -36,21 +36,6 @@ async def test_the_advised_invitation_has_the_terms_of_the_one_that_failed(team)
     assert "invite eve" not in (await team.desk.asks("people", "confirm", "eve", "0000")).stdout
 
 
-async def test_an_approver_can_undo_a_colleagues_change_alone_and_is_named(team):
-    agent, ben = await team.agent("ann.codex"), await team.console("ben")
-    status = await agent.propose("shop_sql", rename("x"))
-    assert "Person ann" in text(await ben.proposal(status))
-    await ben.approves(status)
-    await agent.ended(status)
-    asked = await ben.submit(await ben.command(status), f"/undo/{status['command_id']}")
-    undo = await agent.settled({"command_id": asked.json()["go"].rpartition("/")[2]})
-    assert "Undo requested by ben (you) Original change by ann" in text(await ben.proposal(undo))
-    await ben.approves(undo)
-    await agent.ended(undo)
-    assert team.names()[0] == "a"
-    assert "Undo requested by ben Original" in text(await (await team.console("ann")).command(undo))
-
-
 async def test_an_alert_has_links_and_no_ids_or_commands(team):
     agent = await team.agent("ann.codex")
     waiting = [await agent.propose("shop_sql", rename("x")), await agent.plan(*in_both("y", 2))]

@@ -148,3 +148,16 @@ async def test_an_agent_whose_decision_is_not_in_the_journal_is_revoked_by_name(
     assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["nightly"]
     assert (await agent.read("shop_sql", sql=QUERY))["code"] == "revoked"
     assert "code" not in await other.read("shop_sql", sql=QUERY)
+
+
+async def test_a_removal_names_its_administrator_if_a_key_identifies_one(team):
+    assert (await team.desk.asks("people", "remove", "ann", "--operator", "nobody")).error == "unknown_operator"
+    await team.run("people", "remove", "ann", "--operator", "olivia")
+    await team.run("people", "remove", "dan")  # the home has several keys
+    for name in ("ann", "ben", "carla", "dan"):
+        (team.desk.home / f"operators/{name}.pem").unlink()
+    await team.run("operator", "remove", "carla")
+    activity = (await (await team.console("olivia")).get("/acts")).text
+    named = {name: f"{name} · removed by olivia" in activity for name in ("ann", "dan", "carla")}
+    assert named == {"ann": True, "dan": False, "carla": True}
+    await team.run("verify")
