@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
-from execution.core._person import PERSON_PARAMETER
+from execution.core._person import PERSON_PARAMETER, responsible_person
 from execution.core.states import ApprovalState, RejectionReason
 from execution.core.verdicts import PERSON
 from execution.store import registry
@@ -58,6 +58,8 @@ async def approval_rows(at: Installation, since_ms: int = 0, viewer: Viewer = AD
 def _request_rows(conn: Connection, request: Mapping[str, Any], is_shared: bool) -> Iterator[dict[str, Any]]:
     plan = json.loads(readable_params(conn, request["root_id"], request["params"]) or "{}").get("plan", {})
     person = json.loads(request["params"] or "{}").get(PERSON_PARAMETER)
+    if is_shared and request["capability_id"].startswith(PERSON) and (root := registry.find(conn, request["root_id"])):
+        person = responsible_person(root) or None
     rejected = request["state"] == ApprovalState.REJECTED
     sent_back = rejected and request["error_code"] == RejectionReason.CHANGES_REQUESTED.code
     for name in request["decided_by"].split():

@@ -103,6 +103,8 @@ async def check_code(
     invitation = _load_invitation(_invitation_file(at, name))
     if invitation is None:
         fix = f"Check the name. To invite them, choose their roles and systems: see `{invite_command} --help`."
+        if name in at.config.settings.operator:
+            fix = f"{name} is already on this server, and needs no confirmation."
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
     again = f"Run `{_command_to_repeat(invitation, at.config.settings)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():

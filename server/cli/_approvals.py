@@ -41,7 +41,7 @@ def list_approvals(
             return
         columns = {"decided_at": "time", "by": "by", "decision": "decision", "command_id": "command", "title": "title"}
         if at.config.settings.team.is_shared:
-            columns["person"] = "agent of"
+            columns["person"] = "person"
         cells = [[row[name] or "" for name in columns] for row in rows]
         Output(as_json).show({"approvals": rows}, render_table(list(columns.values()), cells))
 

@@ -7,7 +7,7 @@ import hashlib
 import re
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Final
 from urllib.parse import urlsplit
 
 import typer
@@ -19,6 +19,9 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from adapters.transport.network import NetworkSettings
+
+_CONSOLE_PAGE: Final = re.compile(r"/(login|queue|history|people|passkeys|(approvals|commands)/cmd_\w+)")
+"""Pages whose address someone may copy from the browser as the server's URL."""
 
 
 def register(app: typer.Typer) -> None:
@@ -99,6 +102,8 @@ def _parse_link(link: str) -> tuple[str, str]:
     parts = urlsplit(address)
     origin = f"{parts.scheme}://{parts.netloc.lower().removesuffix(':443')}"
     path = parts.path.rstrip("/")
+    if _CONSOLE_PAGE.fullmatch(path):
+        return f"{origin}/mcp", ""
     if path != "/join":
         return origin + (path or "/mcp"), ""
     if not re.fullmatch(r"[\w-]+", secret, re.ASCII):

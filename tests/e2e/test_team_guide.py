@@ -194,7 +194,7 @@ async def check_new_sign_ins(desk, ben, agent):
     ben.connect()
     replaced = {"Authorization": f"Bearer {ben.sign_in()['access_token']}"}
     assert "was already used" in ben.fails(*shlex.split(ben.invitation)[1:])
-    ben.start_joining(re.sub(r"/join#[\w-]+", "", ben.invitation))
+    ben.start_joining(re.sub(r"/join#[\w-]+", "/login", ben.invitation))
     ben.connect()
     with ben.server.http() as http:
         assert http.post("/mcp", json={}, headers=replaced).json()["error"]["data"]["code"] == "revoked"

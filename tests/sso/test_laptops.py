@@ -1,5 +1,6 @@
 """Single sign-on with `remit up`, nginx, Chromium, `remit join` and the MCP SDK's client."""
 
+import asyncio
 import re
 from contextlib import ExitStack
 
@@ -26,11 +27,11 @@ def sign_in_for_the_first_time(laptop):
     laptop.window.click("#sso-passkey button")
 
 
-def wait_for_standings(desk, *expected):
+async def wait_for_standings(desk, *expected):
     def standings():
         return tuple(each["standing"] for each in desk.remit("sso", "status").document["people"])
 
-    wait_until(lambda: standings() == expected, timeout_s=120)
+    await asyncio.to_thread(wait_until, lambda: standings() == expected, timeout_s=120)
 
 
 @pytest.fixture
@@ -84,9 +85,9 @@ async def test_colleagues_work_without_invitations_until_the_provider_withdraws_
         age_checks(desk.home, 12 * 3_600)
         assert (await agent.call_tool(*READ)).is_error
         provider.set_faults()
-        wait_for_standings(desk, "active", "active")
+        await wait_for_standings(desk, "active", "active")
         await succeeds(agent, *READ)
 
         provider.delete_account("ann")
-        wait_for_standings(desk, "withdrawn", "active")
+        await wait_for_standings(desk, "withdrawn", "active")
         await is_refused(agent, *READ, code="sign_in_needed")

@@ -30,10 +30,13 @@ def change(
 
     Agents that have more access than the person now has are signed out at once. No restart is needed.
     """
+    from server.admin._invitations import invitations_of
     from server.admin._role_changes import change_access, sign_out_excess_agents
     from server.configuration._system_limits import limits_for
     from server.operators import named_operator
 
+    if not name.removeprefix("operator:"):  # it would stand for the home's only administrator
+        raise CommandFailed("usage", "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE)
     chosen = {OperatorRole.USE: use, OperatorRole.APPROVE: approve}
     roles = {role: is_given for role, is_given in chosen.items() if is_given is not None}
     if system and all_systems:
@@ -44,6 +47,9 @@ def change(
 
     async def run_change(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)
+        if name not in settings.operator and any(each.name == name for each in invitations_of(at)):
+            fix = "Confirm them first, or invite them again with other roles and systems."
+            raise CommandFailed("unknown_operator", f"{name} is invited, but not confirmed yet.", fix, ExitCode.AUTH)
         person = named_operator(settings, name)
         limits = limits_for(settings, distinct_values(system)) if system or all_systems else None
         section = change_access(at.config.home, person, roles, limits)

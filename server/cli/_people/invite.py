@@ -53,6 +53,7 @@ def invite(
         for name in people:
             _check_new_name(settings, name)
         section = {"roles": roles, **limits_for(settings, distinct_values(system))}
+        replaced = [each.name for each in _invitations.invitations_of(at) if each.name in people]
         invitations = [await _invitations.invite(at, name, section, valid_s) for name in people]
         if as_json:
             rows = [
@@ -62,6 +63,8 @@ def invite(
             Output(as_json).show({"invitations": rows})
             return
         _print_invitations(invitations, section)
+        for name in replaced:
+            print(f"The earlier invitation for {name} no longer works, nor does a code from it.")
         if not settings.team.is_shared:
             print("They can read all commands, including those that they cannot approve.")
         if settings.console.public_url is None:

@@ -72,3 +72,11 @@ async def test_the_reason_for_a_cancellation_is_shown_as_text_and_only_to_people
     await team.run("cancel", status["command_id"], "--reason", "<b>mistaken</b>", "--operator", "olivia")
     assert "mistaken" not in str(await agent.ended(status))
     assert "by olivia: &lt;b&gt;mistaken" in (await (await team.console("ben")).command(status)).text
+
+
+async def test_a_repeated_or_misdirected_command_names_the_persons_state(team):
+    invited = [await team.run("people", "invite", "cat", as_json=False) for _ in range(2)]
+    assert ["no longer works" in each.stdout for each in invited] == [False, True]
+    assert "not confirmed yet" in (await team.desk.asks("people", "set", "cat", "--no-use")).stdout
+    assert "already on this server" in (await team.desk.asks("people", "confirm", "ann", "0000")).stdout
+    assert (await team.desk.asks("people", "set", "", "--no-approve")).error == "usage"

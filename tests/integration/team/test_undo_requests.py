@@ -39,6 +39,8 @@ async def test_whoever_asks_for_an_undo_can_withdraw_it_but_not_approve_it(team,
     await ann.approves(undo)
     assert (await agent.ended(undo))["state"] == "SUCCESS"
     assert (team.names()[0], team.names("crm")[0]) == ("a", "a")
+    rows = (await team.run("approvals")).document["approvals"]
+    assert {(row["by"], row["person"]) for row in rows} == {("operator:ben", "ann"), ("operator:ann", "ben")}
 
 
 async def test_the_command_line_names_the_approvers_until_self_approval_is_allowed(team):
