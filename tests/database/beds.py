@@ -221,6 +221,7 @@ class MysqlBed(Bed):
         server.sql(
             f"""CREATE DATABASE {self.name} CHARACTER SET utf8mb4;
             CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT CREATE USER ON *.* TO {self.owner};
+            GRANT ALL ON `remit\\_%`.* TO {self.owner} WITH GRANT OPTION;
             GRANT ALL ON {self.name}.* TO {self.owner} WITH GRANT OPTION"""
         )
 
@@ -271,8 +272,9 @@ class MysqlBed(Bed):
             return await survey(query, settings.marker_schema)
 
     def wrapped_logins(self):
-        """Return the logins that `remit wrap shop` has created on the whole server."""
-        return set(self.server.sql("SELECT user FROM mysql.user WHERE user LIKE 'remit_shop%'"))
+        """Return the logins and databases that `remit wrap shop` has created on the whole server."""
+        logins = self.server.sql("SELECT user FROM mysql.user WHERE user LIKE 'remit_shop%'")
+        return {*logins, *self.server.sql("SHOW DATABASES LIKE 'remit_shop%'")}
 
     async def aclose(self):
         await super().aclose()

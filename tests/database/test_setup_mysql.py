@@ -119,7 +119,7 @@ async def test_doctor_notices_what_changed_in_the_database(my, desk):
     await wrapped(desk, my)
     my.sql("CREATE TABLE words (id int) ENGINE = MyISAM")
     assert set(await doctors_warnings(desk)) == {"unsupported_table", "privileges_missing"}
-    my.sql(f"DROP PROCEDURE {section(desk)['marker_schema']}_catalog")
+    my.sql(f"DROP DATABASE {section(desk)['marker_schema']}")
     assert "catalog procedure" in str(await doctors_warnings(desk))
     await wrapped(desk, my, "--leave-out", "words")
     assert await doctors_warnings(desk) == {}
@@ -154,7 +154,7 @@ async def test_masks_ignore_case_need_no_key_and_keep_values_out_of_errors(my, d
     prefix = section(desk)["marker_schema"]
     ((key,),) = my.sql(f"SELECT summary FROM {prefix}_writes")
     told = []
-    for source in ("a", *(name for (name,) in my.sql(f"SHOW TABLES LIKE '{prefix}_masked%'"))):
+    for source in ("a", *(f"{prefix}.{name}" for (name,) in my.sql(f"SHOW TABLES FROM {prefix}"))):
         told.append(await query(client, f"SELECT email + 0 FROM {source}"))
         told.append((await refusal(client, f"SELECT ~0 + length(email) FROM {source} WHERE id = 1")).message)
     assert "real.example" not in str(told)
@@ -164,27 +164,57 @@ async def test_masks_ignore_case_need_no_key_and_keep_values_out_of_errors(my, d
     assert str((await doctors_warnings(desk))["mask_broken"]).count("remit wrap") == 1
 
 
-async def test_the_dump_options_that_setup_prints_keep_the_applications_backup_working(my, desk):
-    app = f"{my.name}_app"
+@pytest.fixture
+def app(my):
+    """Return the login of an application that has one table."""
+    login = f"{my.name}_app"
     my.sql("CREATE TABLE a (id int PRIMARY KEY, email text); INSERT INTO a VALUES (1, 'x')")
-    done = await wrap(desk, my, "--mask", "email", as_json=False)
-    options = re.findall(r"--ignore-table=\S+", done.stdout + done.stderr)
+    my.sql(f"CREATE USER {login} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT ALL ON {my.name}.* TO {login}")
+    yield login
+    my.sql(f"DROP USER {login}")
 
-    def run(program, *more, script=None):
-        login = ["--no-defaults", f"--host={HOST}", f"--port={my.server.port}", f"--user={app}"]
-        return subprocess.run([program, *login, *more, my.name], input=script, capture_output=True, check=False)
 
-    my.sql(f"CREATE USER {app}; GRANT ALL ON {my.name}.* TO {app}; ALTER TABLE a RENAME COLUMN email TO mail")
-    try:
-        assert run("mysqldump").returncode != 0
-        dump = run("mysqldump", *options)
-        assert dump.returncode == 0, dump.stderr
-        assert run("mysqldump", "--routines", *options).returncode != 0
-        my.sql("DELETE FROM a")
-        assert run("mariadb", script=dump.stdout).returncode == 0
-        assert my.sql("SELECT mail FROM a") == [("x",)]
-    finally:
-        my.sql(f"DROP USER {app}")
+def dump_and_restore(my, user, *options):
+    """Replace the database with its dump. Raises CalledProcessError."""
+    login = ["--no-defaults", f"--host={HOST}", f"--port={my.server.port}", f"--user={user}", f"-p{OWNER_PASSWORD}"]
+    dump = subprocess.check_output(["mysqldump", *login, *options, my.name])
+    my.sql(f"DROP DATABASE {my.name}; CREATE DATABASE {my.name}")
+    subprocess.run(["mariadb", *login, my.name], input=dump, check=True)
+
+
+async def test_backups_keep_working_and_remit_works_after_a_restore(my, desk, app):
+    await wrapped(desk, my, "--mask", "email")
+    client = client_of(desk, my)
+    pseudonyms = await query(client, "SELECT email FROM a")
+    for user in (app, my.owner):
+        dump_and_restore(my, user, "--routines")
+        assert await query(client, "SELECT email FROM a") == pseudonyms  # their key is in the marker table
+    assert await doctors_warnings(desk) == {}
+    my.sql("ALTER TABLE a RENAME COLUMN email TO mail")
+    dump_and_restore(my, app, "--routines")
+    assert (await refusal(client, "SELECT * FROM a")).code == "mask_broken"
+    await unwrap(desk, my)
+    assert traces(my) == []
+
+
+async def test_an_owner_of_one_database_is_told_two_ways_to_keep_backups_working(my, desk, app):
+    my.sql(f"REVOKE GRANT OPTION ON `remit\\_%`.* FROM {my.owner}")
+    notes = "\n".join((await wrapped(desk, my, "--mask", "email"))["notes"])
+    assert "masked:" in str(await query(client_of(desk, my), "SELECT email FROM a"))
+    with pytest.raises(subprocess.CalledProcessError):
+        dump_and_restore(my, app, "--routines")
+    dump_and_restore(my, app, *re.findall(r"--ignore-table=\S+", notes))
+    await wrapped(desk, my)
+    url = my.url + re.search(r"\?remit-database=\w+", notes)[0]
+    assert f"{my.name}_remit" in (await failure(desk, my, url=url))["fix"]
+    my.sql(re.search("GRANT ALL .*;", notes)[0])
+    await wrapped(desk, my, url=url)
+    assert "break your backups" not in str(await wrapped(desk, my))
+    dump_and_restore(my, app, "--routines")
+    assert await doctors_warnings(desk) == {}
+    my.sql(f"CREATE TABLE {my.name}_remit.other (id int)")
+    await unwrap(desk, my)
+    assert my.sql(f"SHOW TABLES FROM {my.name}_remit") == [("other",)]
 
 
 async def test_tls_is_used_and_checked_as_the_url_says(my, desk):
@@ -218,6 +248,7 @@ async def test_a_server_with_its_own_certificate_and_unusual_defaults(my, desk, 
         bed.sql("SET GLOBAL binlog_format = 'ROW', GLOBAL sql_select_limit = 1, GLOBAL sql_quote_show_create = 0")
         if not bed.is_mariadb:
             bed.sql("INSTALL COMPONENT 'file://component_validate_password'; SET GLOBAL sql_require_primary_key = 1")
+            bed.sql("SET GLOBAL partial_revokes = ON")
         await wrapped(desk, bed, "--mask", "ssn", url=f"{bed.url}?ssl-mode=VERIFY_IDENTITY&ssl-ca={authority}")
         result = await query(client_of(desk, bed), r"SELECT 'a\'b', FROM_UNIXTIME(3600), left(ssn, 7) FROM users")
         assert result["rows"] == [["a'b", "1970-01-01 00:30:00", "masked:"]]

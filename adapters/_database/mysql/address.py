@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
 DEFAULT_PORT: Final = 3306
 SSL_MODES: Final = ("DISABLED", "PREFERRED", "REQUIRED", "VERIFY_CA", "VERIFY_IDENTITY")
-_OPTIONS: Final = ("socket", "ssl-mode", "ssl-ca", "ssl-cert", "ssl-key", "login-host")
+_OPTIONS: Final = ("socket", "ssl-mode", "ssl-ca", "ssl-cert", "ssl-key", "login-host", "remit-database")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,6 +18,7 @@ class Address:
 
     Attributes:
         login_host: The host part of the reader's and the writer's accounts, if it is not `%`.
+        remit_database: The database with the catalog procedure and the masking views. If empty, it is `database`.
     """
 
     scheme: str
@@ -30,6 +31,7 @@ class Address:
     ssl_cert: str = ""
     ssl_key: str = ""
     login_host: str = ""
+    remit_database: str = ""
 
     @property
     def url(self) -> str:

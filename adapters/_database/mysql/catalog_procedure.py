@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from adapters._database.mysql.names import own_object
+from adapters._database.mysql.names import own_name, quoted, remit_database
 from adapters._database.settings import Settings
 
 # MariaDB's SHOW GRANTS would include the hash of the owner's password.
@@ -58,7 +58,7 @@ END"""
 
 def procedure_name(settings: Settings) -> str:
     """Return the procedure's qualified and quoted name."""
-    return own_object(settings, "catalog")
+    return quoted(remit_database(settings), own_name(settings, "catalog"))
 
 
 def create_statement(settings: Settings) -> str:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from adapters._database.connection.session import Session
 from adapters._database.mysql.inventory import describe
-from adapters._database.mysql.names import database_name, masked_tables, masking_view, quoted
+from adapters._database.mysql.names import database_name, masked_tables, masking_view, quoted, remit_database
 from adapters._database.mysql.readable_columns import readable_types, refuse_unchecked_joins
 from adapters._database.privacy.masks import MaskedQuery, Masks
 from adapters._database.statement.text import Fragment, fold, tokenize
@@ -60,16 +60,17 @@ async def _shadow(session: Session, table: str) -> tuple[str, list[str]]:
     """Return a query for the table's readable and masked columns, and the names of the masked ones."""
     settings = session.settings
     database = database_name(settings)
-    view = masking_view(settings, table)
-    readable = await readable_types(session, [table.lower(), view])
-    if (database, view) not in readable or ((database, table) in readable and await _lacks_key(session, table, view)):
+    view = (remit_database(settings), masking_view(settings, table))
+    in_view = [name for name, *_ in (await describe(session, *view))[0]]
+    readable = await readable_types(session, [table.lower()])
+    if not in_view or ((database, table) in readable and await _lacks_key(session, table, view)):
         problem = f"The masks of {table} need a view, a key or a column that no longer exists."
         raise Rejected("mask_broken", f"{problem} An operator must run `remit wrap` again.")
     columns, indexes, *_ = await describe(session, database, table)
-    masked = [name for name in readable[database, view] if settings.masks(database, table, name)]
-    key = [name for name in readable[database, view] if name not in masked]
-    aliases = dict.fromkeys(readable[database, view], "v")
-    source = f"{quoted(database, view)} v"
+    masked = [name for name in in_view if settings.masks(database, table, name)]
+    key = [name for name in in_view if name not in masked]
+    aliases = dict.fromkeys(in_view, "v")
+    source = f"{quoted(*view)} v"
     primary_key = {row[1] for row in indexes if row[0] == "PRIMARY"}
     if key and set(key) == primary_key:
         aliases |= dict.fromkeys(readable.get((database, table), ()), "t")
@@ -79,7 +80,7 @@ async def _shadow(session: Session, table: str) -> tuple[str, list[str]]:
     return f"SELECT {items} FROM {source}", masked
 
 
-async def _lacks_key(session: Session, table: str, view: str) -> bool:
+async def _lacks_key(session: Session, table: str, view: tuple[str, str]) -> bool:
     """Return whether the masks' key is gone, without which the view has no rows."""
-    test = f"SELECT EXISTS (SELECT 1 FROM {quoted(table)}) AND NOT EXISTS (SELECT 1 FROM {quoted(view)})"
+    test = f"SELECT EXISTS (SELECT 1 FROM {quoted(table)}) AND NOT EXISTS (SELECT 1 FROM {quoted(*view)})"
     return (await session.run(test)).rows == [("1",)]

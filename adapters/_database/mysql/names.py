@@ -1,7 +1,7 @@
 """Quoting, and the names of what setup creates.
 
-Remit's table, procedure and views are in the application's own database. Its owner may be unable to create another
-one, and a dump or a replica of it must hold the markers together with the rows that they vouch for.
+The marker table is in the application's database, because a dump or a replica must hold the markers together with the
+rows that they vouch for. The procedure and the views are in another database if the owner may create one.
 """
 
 from __future__ import annotations
@@ -33,13 +33,24 @@ def database_name(settings: Settings) -> str:
     return parse_address(settings.url).database
 
 
+def remit_database(settings: Settings) -> str:
+    """Return the name of the database with the catalog procedure and the masking views."""
+    return parse_address(settings.url).remit_database or database_name(settings)
+
+
+def has_own_database(settings: Settings) -> bool:
+    """Return whether setup generated the name of that database, so that nothing else uses it."""
+    name = remit_database(settings)
+    return name == settings.marker_schema and bool(_GENERATED_PREFIX.fullmatch(name))
+
+
 def own_name(settings: Settings, suffix: str) -> str:
     """Return the plain name of one of Remit's objects."""
     return f"{settings.marker_schema}_{suffix}"
 
 
 def own_object(settings: Settings, suffix: str) -> str:
-    """Return the qualified and quoted name of one of Remit's objects."""
+    """Return the qualified and quoted name of one of Remit's objects in the application's database."""
     return quoted(database_name(settings), own_name(settings, suffix))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from adapters._database.mysql.names import database_name, is_masking_view, literal
+from adapters._database.mysql.names import database_name, is_masking_view, literal, remit_database
 from adapters._database.mysql.privileges import Grant, parsed_grants
 from adapters._database.mysql.setup.connection import Query
 from adapters._database.settings import Settings
@@ -24,7 +24,10 @@ WHERE table_schema = {} ORDER BY table_name, ordinal_position
 async def own_grants(query: Query) -> list[Grant]:
     """Return the login's privileges on the server, on databases and on tables."""
     grants = parsed_grants(line for (line,) in await query("SHOW GRANTS"))
-    return [grant for grant in grants if not grant.is_revoked]
+    held = [grant for grant in grants if not grant.is_revoked]
+    if await query("SHOW VARIABLES WHERE variable_name = 'partial_revokes' AND value = 'ON'"):
+        return [grant for grant in held if grant.table or "%" not in grant.schema]  # the setting turns wildcards off
+    return held
 
 
 def missing_privileges(grants: Sequence[Grant], needed: Sequence[str], database: str) -> list[str]:
@@ -50,6 +53,8 @@ async def reader_rights(query: Query, settings: Settings) -> list[tuple[str, str
             rights.append(("server", "", "", ""))
         elif grant.privilege not in _HARMLESS and (grant.schema == database or grant.covers(database)):
             rights.append(("write", database, grant.table or "*", ""))
+        elif grant.privilege not in _HARMLESS and grant.covers(remit_database(settings)):
+            rights.append(("write", remit_database(settings), "*", ""))
     for schema, table, column, privileges in await query(_COLUMN_RIGHTS.format(literal(database))):
         if "insert" in privileges or "update" in privileges:
             rights.append(("write", schema, table, ""))

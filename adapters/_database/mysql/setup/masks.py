@@ -8,7 +8,15 @@ need SUPER while the server writes a binary log.
 
 from __future__ import annotations
 
-from adapters._database.mysql.names import is_masking_view, literal, masked_tables, masking_view, own_object, quoted
+from adapters._database.mysql.names import (
+    is_masking_view,
+    literal,
+    masked_tables,
+    masking_view,
+    own_object,
+    quoted,
+    remit_database,
+)
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.privacy.masks import DIGITS, KEY_ROW, PREFIX
 from adapters._database.settings import Settings
@@ -22,8 +30,8 @@ def mask_statements(settings: Settings, found: Survey, reader: str) -> list[str]
     views = {masking_view(settings, table.name): table for table in found.relations if table.name in masked}
     if len(views) != len(masked):
         raise SetupError("usage", "A column with a dot in its name cannot be masked.", "Use --leave-out for it.")
-    former = sorted(name for name in found.own_tables if is_masking_view(settings, name) and name not in views)
-    statements = [f"DROP VIEW IF EXISTS {quoted(found.database, name)}" for name in former]
+    former = sorted(name for name in found.remit_views if is_masking_view(settings, name) and name not in views)
+    statements = [f"DROP VIEW IF EXISTS {quoted(found.remit_database, name)}" for name in former]
     if views:
         statements.append(
             f"INSERT INTO {own_object(settings, 'writes')} (`key`, summary, written_at) "
@@ -31,7 +39,7 @@ def mask_statements(settings: Settings, found: Survey, reader: str) -> list[str]
             "ON DUPLICATE KEY UPDATE summary = summary"
         )
     for name, table in views.items():
-        view = quoted(found.database, name)
+        view = quoted(remit_database(settings), name)
         statements.append(f"CREATE OR REPLACE SQL SECURITY DEFINER VIEW {view} AS {_query(settings, found, table)}")
         statements.append(f"GRANT SELECT ON {view} TO {reader}")
     return statements

@@ -6,7 +6,6 @@ Each statement commits by itself, so whatever can be checked is checked before t
 from __future__ import annotations
 
 import asyncio
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from dataclasses import replace
@@ -17,9 +16,9 @@ from asyncmy.errors import MySQLError
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.errors import translate
-from adapters._database.mysql.address import Address, parse_address
+from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
-from adapters._database.mysql.names import database_name, masked_tables, masking_view
+from adapters._database.mysql.names import database_name, remit_database
 from adapters._database.mysql.setup import scripts
 from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
 from adapters._database.mysql.setup.doctor import require_catalog
@@ -32,6 +31,7 @@ from adapters._database.mysql.setup.logins import (
     tried_login,
 )
 from adapters._database.mysql.setup.masks import mask_statements
+from adapters._database.mysql.setup.placement import backup_notes, with_remit_database
 from adapters._database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
 from adapters._database.mysql.setup.scripts import own_account
 from adapters._database.mysql.setup.survey import Survey, engine_warnings, survey
@@ -94,7 +94,9 @@ async def _survey(owner: OwnerLogin, request: Request) -> Survey:
         ((version,),) = await query("SELECT VERSION()")
         require_version(version, has_masks=bool(request.mask))
         try:
-            return await survey(query, (request.saved or request).marker_schema)
+            if request.saved:
+                return await survey(query, request.saved.marker_schema, remit_database(request.saved))
+            return await survey(query, request.marker_schema)
         except MySQLError as error:
             problem = f"Cannot read the database's catalog: {reason(error)}."
             raise SetupError("setup_failed", problem, f"Nothing was changed. {ASK_ADMINISTRATOR}") from None
@@ -102,7 +104,7 @@ async def _survey(owner: OwnerLogin, request: Request) -> Survey:
 
 def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
     require_writable(found)
-    settings = _settings(owner, found, request)
+    settings = with_remit_database(_settings(owner, found, request), found, request)
     has_marker = settings.location.marker[1] in found.own_tables
     if saved := request.saved:
         is_same_place = saved.describe() == settings.describe()
@@ -115,7 +117,8 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
     creation = [*new_reader, *new_writer]
     if not request.is_for_administrator:
         require_owner_rights(settings, found, creates_logins=bool(creation))
-    statements = [*creation, *scripts.object_statements(settings, found, reader.account, writer.account)]
+    statements = [*scripts.database_statements(settings), *creation]
+    statements += scripts.object_statements(settings, found, reader.account, writer.account)
     offered = found.relations
     if has_own_logins(settings):
         statements += table_grants(settings, found, reader, writer)
@@ -123,7 +126,9 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
         require_limited_reader(settings, found, reader)
         offered = readable_relations(settings, found, reader, writer)
     statements += mask_statements(settings, found, reader.account)
-    notes = _table_notes(settings, found, offered) + _server_notes(owner.address, found, request)
+    if saved and remit_database(saved) != remit_database(settings):
+        statements += scripts.definition_removal_statements(saved)
+    notes = _table_notes(settings, found, offered) + _server_notes(settings, found, request)
     if creation and request.is_for_administrator:
         notes.append("This SQL contains the passwords of the new logins. Keep it secret.")
     return Plan(
@@ -168,14 +173,6 @@ def _login_host(given: str, owners_host: str, saved: Settings | None) -> str:
 def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation]) -> list[str]:
     notes = describe_tables(settings, offered) + describe_leave_out(settings, found.relations)
     notes += privacy_notes(settings, {name: found.flow.types[name] for name in usable_tables(settings, offered)})
-    if settings.mask:
-        views = (masking_view(settings, table) for table in masked_tables(settings))
-        options = shlex.join(f"--ignore-table={found.database}.{view}" for view in views)
-        notes.append(
-            "Masks add views to this database, which can break your backups: the application's login cannot restore "
-            "a dump that has them, and mysqldump stops at a view that a migration broke. Run this again after such a "
-            f"migration or a restore, and add this to mysqldump now: {options}"
-        )
     functions = name_list(each.name for each in found.routines if each.kind == "FUNCTION")
     if functions and has_own_logins(settings):
         notes.append(
@@ -185,19 +182,18 @@ def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation])
     return notes + engine_warnings(settings, found.other_engines)
 
 
-def _server_notes(address: Address, found: Survey, request: Request) -> list[str]:
+def _server_notes(settings: Settings, found: Survey, request: Request) -> list[str]:
     definer = "whoever runs this SQL" if request.is_for_administrator else found.account
     notes = [
-        f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account. "
-        "Make and restore backups that use `mysqldump --routines` as that account or an administrator, because "
-        "other logins can fail at the procedure."
+        f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account.",
+        *backup_notes(settings, found),
     ]
     if missing_privileges(found.grants, ["SELECT", "TRIGGER"], found.database):
         notes.append(
             "This login may not see all tables and triggers. Agents get only the tables that it sees, and copies that "
             "a hidden trigger makes of a left-out column stay readable unless you add --leave-out."
         )
-    if not (found.is_encrypted or address.host in _LOCAL_HOSTS):
+    if not (found.is_encrypted or parse_address(settings.url).host in _LOCAL_HOSTS):
         notes.append("The connection has no TLS, so rows and the new logins' passwords cross the network unencrypted.")
     return notes
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from adapters._database.mysql.names import quoted
+from adapters._database.mysql.names import quoted, remit_database
 from adapters._database.mysql.setup.grants import missing_privileges
 from adapters._database.mysql.setup.scripts import account
 from adapters._database.mysql.setup.survey import Survey
@@ -18,10 +18,9 @@ _MARIADB_MASKS_MIN: Final = (10, 10)
 """The first release with RANDOM_BYTES, which makes the masks' key."""
 _IMITATIONS: Final = re.compile(r"tidb|vitess|planetscale|oceanbase", re.I)
 # The catalog procedure runs with the owner's rights, and sees triggers only with TRIGGER.
-_OWNER_PRIVILEGES: Final = (
-    *("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "TRIGGER"),
-    *("CREATE ROUTINE", "ALTER ROUTINE", "EXECUTE", "GRANT OPTION"),
-)
+_OWNER_PRIVILEGES: Final = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "TRIGGER", "GRANT OPTION")
+_ROUTINE_PRIVILEGES: Final = ("CREATE ROUTINE", "ALTER ROUTINE", "EXECUTE")
+REMIT_DATABASE_PRIVILEGES: Final = ("SELECT", "CREATE", "DROP", "CREATE VIEW", *_ROUTINE_PRIVILEGES, "GRANT OPTION")
 
 
 def require_version(version: str, *, has_masks: bool) -> None:
@@ -46,11 +45,14 @@ def require_writable(found: Survey) -> None:
 
 def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: bool) -> None:
     """Raise SetupError with the grants that the owner lacks."""
-    user, _, host = found.account.rpartition("@")
-    owner = account(user, host)
-    needed = (*_OWNER_PRIVILEGES, "CREATE VIEW") if settings.mask else _OWNER_PRIVILEGES
-    missing = missing_privileges(found.grants, needed, found.database)
-    grants = [f"GRANT {', '.join(missing)} ON {_granted_name(found)}.* TO {owner};"] if missing else []
+    user = found.account.rpartition("@")[0]
+    owner = owner_account(found)
+    missing: list[str] = []
+    grants = []
+    for database, needed in _needed_privileges(settings, found).items():
+        if lacking := missing_privileges(found.grants, needed, database):
+            missing += [privilege for privilege in lacking if privilege not in missing]
+            grants.append(f"GRANT {', '.join(lacking)} ON {_granted_name(found, database)}.* TO {owner};")
     on_server = [grant for grant in found.grants if not grant.schema]
     if creates_logins and missing_privileges(on_server, ["CREATE USER"], found.database):
         missing.append("CREATE USER")
@@ -61,7 +63,20 @@ def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: b
         raise SetupError("setup_failed", problem, fix + " ".join(grants))
 
 
-def _granted_name(found: Survey) -> str:
+def owner_account(found: Survey) -> str:
+    """Return the owner's name as GRANT takes it."""
+    user, _, host = found.account.rpartition("@")
+    return account(user, host)
+
+
+def _needed_privileges(settings: Settings, found: Survey) -> dict[str, tuple[str, ...]]:
+    if remit_database(settings) != found.database:
+        return {found.database: _OWNER_PRIVILEGES, remit_database(settings): REMIT_DATABASE_PRIVILEGES}
+    for_masks = ("CREATE VIEW",) if settings.mask else ()
+    return {found.database: (*_OWNER_PRIVILEGES, *_ROUTINE_PRIVILEGES, *for_masks)}
+
+
+def _granted_name(found: Survey, database: str) -> str:
     """The server uses only one of an account's grants on a database, so a new right must go to the existing one."""
-    names = (grant.schema for grant in found.grants if grant.schema and grant.covers(found.database))
-    return quoted(next(names, found.database))
+    names = (grant.schema for grant in found.grants if grant.schema and grant.covers(database))
+    return quoted(next(names, database))

@@ -10,6 +10,7 @@ from adapters._database.mysql import catalog_procedure, marker_table
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.names import (
     database_name,
+    has_own_database,
     is_own_name,
     literal,
     masked_tables,
@@ -17,6 +18,7 @@ from adapters._database.mysql.names import (
     own_name,
     own_object,
     quoted,
+    remit_database,
 )
 from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup.survey import Survey
@@ -49,16 +51,24 @@ def login_statements(name: str, password: str, *, may_exist: bool) -> list[str]:
     ]
 
 
+def database_statements(settings: Settings) -> list[str]:
+    """Create the database for the procedure and the views, unless it is the application's."""
+    if remit_database(settings) == database_name(settings):
+        return []
+    return [f"CREATE DATABASE IF NOT EXISTS {quoted(remit_database(settings))}"]
+
+
 def object_statements(settings: Settings, found: Survey, reader: str, writer: str) -> list[str]:
     """Create the marker table and the procedure. Workers may be using the procedure, so a current one is kept."""
     procedure = catalog_procedure.procedure_name(settings)
     creation = catalog_procedure.create_statement(settings).strip()
-    installed = [each for each in found.routines if each.name == own_name(settings, "catalog")]
+    installed = [each for each in found.remit_routines if each.name == own_name(settings, "catalog")]
     statements = [
         marker_table.create_statement(settings),
         f"GRANT SELECT, INSERT, UPDATE ON {own_object(settings, 'writes')} TO {writer}",
     ]
-    if not any(each.code and each.code in creation and each.definer == found.account for each in installed):
+    is_current = any(each.code and each.code in creation and each.definer == found.account for each in installed)
+    if not is_current or found.remit_database != remit_database(settings):
         statements += [f"DROP PROCEDURE IF EXISTS {procedure}", creation]
     return [*statements, f"GRANT EXECUTE ON PROCEDURE {procedure} TO {reader}, {writer}"]
 
@@ -117,14 +127,20 @@ def _privileges_by_table(settings: Settings, grants: Sequence[Grant]) -> dict[st
     return {table: ", ".join(sorted(privileges)) for table, privileges in listed.items()}
 
 
+def definition_removal_statements(settings: Settings) -> list[str]:
+    """Remove the views and the procedure. A database that the operator named stays."""
+    database = remit_database(settings)
+    views = (quoted(database, masking_view(settings, table)) for table in masked_tables(settings))
+    statements = [f"DROP VIEW IF EXISTS {view}" for view in views]
+    statements.append(f"DROP PROCEDURE IF EXISTS {catalog_procedure.procedure_name(settings)}")
+    if has_own_database(settings):
+        statements.append(f"DROP DATABASE IF EXISTS {quoted(database)}")
+    return statements
+
+
 def removal_statements(settings: Settings) -> list[str]:
     """Remove everything that setup created."""
-    views = (quoted(database_name(settings), masking_view(settings, table)) for table in masked_tables(settings))
-    statements = [
-        *(f"DROP VIEW IF EXISTS {view}" for view in views),
-        f"DROP PROCEDURE IF EXISTS {catalog_procedure.procedure_name(settings)}",
-        f"DROP TABLE IF EXISTS {own_object(settings, 'writes')}",
-    ]
+    statements = [*definition_removal_statements(settings), f"DROP TABLE IF EXISTS {own_object(settings, 'writes')}"]
     if has_own_logins(settings):
         accounts = ", ".join(own_account(settings, user) for user in (settings.reader, settings.writer))
         statements.append(f"DROP USER IF EXISTS {accounts}")

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from adapters._database.mysql.names import database_name, is_own_name
+from adapters._database.mysql.names import database_name, is_own_name, literal
 from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.readable_columns import TYPE_NAME
 from adapters._database.mysql.setup.connection import Query
@@ -32,10 +32,11 @@ WHERE table_schema = DATABASE() AND index_name = 'PRIMARY'
 _SEQUENCES: Final = """
 SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_type = 'SEQUENCE'
 """
+_VIEW_NAMES: Final = "SELECT table_name FROM information_schema.views WHERE table_schema = {}"
 _VIEWS: Final = "SELECT table_name, view_definition FROM information_schema.views WHERE table_schema = DATABASE()"
 _ROUTINES: Final = """
 SELECT routine_name, routine_type, routine_definition, definer FROM information_schema.routines
-WHERE routine_schema = DATABASE() ORDER BY routine_name
+WHERE routine_schema = {} ORDER BY routine_name
 """
 _TRIGGERS: Final = """
 SELECT event_object_table, action_statement FROM information_schema.triggers WHERE event_object_schema = DATABASE()
@@ -68,6 +69,7 @@ class Survey:
         logs_statements: The binary log has statements instead of rows.
         relations: The application's tables, views and sequences.
         own_tables: The marker tables and masking views.
+        remit_database: Where an earlier run put its objects, which are among `remit_views` and `remit_routines`.
         key_columns: The columns of primary keys, as table and column.
         collations: Those of the text columns, by table and column.
         indirect_tables: The tables that a foreign key or a trigger may change.
@@ -82,6 +84,9 @@ class Survey:
     grants: list[Grant]
     relations: list[Relation]
     own_tables: set[str]
+    remit_database: str
+    remit_views: list[str]
+    remit_routines: list[Routine]
     key_columns: set[tuple[str, str]]
     collations: dict[tuple[str, str], str]
     routines: list[Routine]
@@ -95,7 +100,7 @@ class Survey:
         return "mariadb" in self.version.lower()
 
 
-async def survey(query: Query, marker_prefix: str) -> Survey:
+async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> Survey:
     """Read the catalog."""
     ((database, account, version, read_only, logs_statements),) = await query(_SERVER)
     found = await query(_COLUMNS)
@@ -103,7 +108,8 @@ async def survey(query: Query, marker_prefix: str) -> Survey:
     own_tables = {name for name in {*views, *(row[1] for row in found)} if is_own_name(marker_prefix, name)}
     columns = [row for row in found if row[1] not in own_tables]
     types = types_by_table(row[:4] for row in columns)
-    routines = [Routine(*row) for row in await query(_ROUTINES)]
+    routines = [Routine(*row) for row in await query(_ROUTINES.format(literal(database)))]
+    remit_database = remit_database or database
     triggers = [((database, table), _with_called_code(code, routines)) for table, code in await query(_TRIGGERS)]
     foreign_keys = await query(_FOREIGN_KEYS)
     derived = [(row[:3], row[3:]) for row in foreign_keys]
@@ -120,6 +126,9 @@ async def survey(query: Query, marker_prefix: str) -> Survey:
         grants=await own_grants(query),
         relations=_relations(types, views, routines, {name for (name,) in await query(_SEQUENCES)}),
         own_tables=own_tables,
+        remit_database=remit_database,
+        remit_views=[name for (name,) in await query(_VIEW_NAMES.format(literal(remit_database)))],
+        remit_routines=[Routine(*row) for row in await query(_ROUTINES.format(literal(remit_database)))],
         key_columns=set(await query(_KEY_COLUMNS)),
         collations={row[1:3]: row[4] for row in columns if row[4]},
         routines=routines,

@@ -20,6 +20,7 @@ _NAMES: Final = {
     "sslcert": "ssl_cert",
     "sslkey": "ssl_key",
     "loginhost": "login_host",
+    "remitdatabase": "remit_database",
 }
 _ON: Final = ("true", "1", "yes")
 _OFF: Final = ("false", "0", "no")
