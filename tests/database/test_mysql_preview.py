@@ -285,6 +285,43 @@ async def test_text_is_compared_with_a_number_only_if_it_is_one(my):
     assert (await writer.propose("UPDATE t SET s = 6 WHERE id = 2 AND s = 5")).changes[0].after == {"s": "6"}
 
 
+async def test_text_that_is_read_as_a_number_is_noticed_in_each_clause(my):
+    writer = Writer(
+        my,
+        """CREATE TABLE t (id int PRIMARY KEY, s text, b blob, n int, words text, FULLTEXT (words));
+        CREATE TABLE u (k int PRIMARY KEY, s int); CREATE VIEW v AS SELECT id, s AS x FROM t;
+        INSERT INTO t VALUES (1, 'abc', 'abc', 0, 'tiger'); INSERT INTO u VALUES (1, 0)""",
+    )
+    conditions = ("s = n", "(s) = 0", "NOT s", "b = n", "s IN ('x', 0)", "s = '1' - 1", "s + 0 = 0", "s = (SELECT 0)")
+    conditions += ("CASE s WHEN 0 THEN 1 END", "(id, s) = (1, 0)", "COALESCE(s, '') = 0", "1 * s = '0'")
+    conditions += ("s IN (SELECT s FROM u)", "GREATEST(s, words) = 0", "MATCH (words) AGAINST ('tiger') AND s = n")
+    missed = []
+    for sql in (
+        *(f"DELETE FROM t WHERE {condition}" for condition in conditions),
+        f"DELETE FROM {my.name}.t WHERE {my.name}.t.s = n",
+        "DELETE u FROM u JOIN t ON t.s = u.s",
+        "DELETE u FROM u JOIN t USING (s)",
+        "DELETE u FROM u NATURAL JOIN t",
+        "DELETE FROM u WHERE s IN (SELECT x FROM v)",
+        "DELETE FROM u WHERE EXISTS (SELECT 1 FROM (SELECT s AS y FROM t) d WHERE y = 0)",
+        "UPDATE t SET s = s + 1",
+        "UPDATE t SET n = s",
+        "INSERT INTO u SELECT 2, 2 FROM t WHERE s = 0",
+    ):
+        try:
+            await writer.propose(sql)
+            missed.append(sql)
+        except Rejected as error:
+            if error.code != "invalid_value":
+                raise
+    assert not missed, "\n".join(missed)
+    with pytest.raises(Rejected, match="invalid_value"):
+        await writer.propose("UPDATE t SET b = 'x'", "DELETE FROM t WHERE s = n")
+    await writer.round_trip("UPDATE t SET s = UPPER(s) WHERE s = b AND MATCH (words) AGAINST ('tiger')")
+    await writer.run("UPDATE t SET s = '0' WHERE COALESCE(s, '') <> '' AND IFNULL(n, 0) = 0")
+    await writer.round_trip("DELETE FROM t WHERE s = n")
+
+
 async def test_a_value_that_only_the_writer_evaluates_cannot_use_a_left_out_column(my):
     writer = Writer(my, TEAM, **hiding(my, "Member.pin"))
     renamed = "WITH d (i, n, a, b, x) AS (SELECT * FROM Member)"

@@ -16,7 +16,7 @@ from execution.api.model import Rejected, Unavailable
 from tests.connectors import connected
 from tests.database.conftest import MYSQL_PRODUCTS
 from tests.database.test_write_cases import TOOL, home_for
-from tests.database.writing import Writer, arguments, numbers
+from tests.database.writing import Writer, arguments, hiding, numbers
 from tests.sampling import sampled
 from tests.testbeds.mysql_server import run_script
 
@@ -342,6 +342,55 @@ async def test_saved_rows_can_span_several_rows_of_the_marker_table(my, monkeypa
     assert my.read(f"SELECT max(length(payload)), count(*) > 3 FROM {writer.client.settings.location.marker[1]}") == [
         (100, 1)
     ]
+
+
+@pytest.fixture
+def small_packets(my):
+    """Limit new connections to packets of 2 MB. Each test process has its own server."""
+    ((earlier,),) = my.sql("SELECT @@max_allowed_packet")
+    my.sql(f"SET GLOBAL max_allowed_packet = {2**21}")
+    yield
+    my.sql(f"SET GLOBAL max_allowed_packet = {earlier}")
+
+
+@pytest.mark.usefixtures("small_packets")
+async def test_a_row_beyond_the_packet_limit_is_restored(my):
+    writer = Writer(
+        my,
+        """CREATE TABLE t (id int PRIMARY KEY, a longblob, b longblob, c longtext CHARACTER SET latin1, d json);
+        INSERT INTO t VALUES (1, REPEAT(X'00FF27', 300000), REPEAT('b', 900000), REPEAT("é'", 600000),
+          JSON_ARRAY(REPEAT('🔑', 200000)))""",
+        **hiding(my, "t.b"),
+    )
+    await writer.round_trip("DELETE FROM t")
+    await writer.round_trip("UPDATE t SET a = '', c = NULL, d = '1'")
+
+
+@pytest.mark.parametrize("my", MYSQL_PRODUCTS[:1], indirect=True)  # MariaDB stores JSON as text
+async def test_the_page_warns_of_values_that_change_their_type_inside_json(my):
+    writer = Writer(
+        my,
+        f"""{ACCOUNTS} CREATE TABLE t (id int PRIMARY KEY, n int, doc json, private json,
+          FOREIGN KEY (id) REFERENCES account (id) ON DELETE CASCADE);
+        INSERT INTO t VALUES (1, 0, NULL, NULL), (2, 0, '[1.5, "2020-01-01", null, true, 18446744073709551615]', '1')
+        """,
+        **hiding(my, "t.private"),
+    )
+    for value in ("JSON_OBJECT('a', JSON_ARRAY(1.5))", "CAST(CURDATE() AS JSON)", "JSON_OBJECT('a', X'00')"):
+        my.sql(f"UPDATE t SET doc = {value} WHERE id = 1")
+        for sql in ("DELETE FROM account WHERE id = 1", "UPDATE t SET doc = JSON_SET(doc, '$.b', 1) WHERE id = 1"):
+            assert "t.doc" in (await writer.propose(sql)).preview.warning, (value, sql)
+    my.sql("UPDATE t SET private = doc, doc = NULL WHERE id = 1")
+    assert "t.private" in (await writer.propose("DELETE FROM t WHERE id = 1")).preview.warning
+    await writer.round_trip("UPDATE t SET n = 1 WHERE id = 1", "DELETE FROM t WHERE id = 2")
+    assert my.read("SELECT JSON_TYPE(private->'$.a') FROM t WHERE id = 1") == [("BLOB",)]
+
+
+@pytest.mark.parametrize("my", MYSQL_PRODUCTS[:1], indirect=True)  # MariaDB cannot read such a value
+async def test_a_single_value_beyond_the_packet_limit_is_not_offered_as_undoable(my, request):
+    my.sql("CREATE TABLE t (id int PRIMARY KEY, a longblob); INSERT INTO t VALUES (1, REPEAT('x', 2200000))")
+    request.getfixturevalue("small_packets")
+    assert "max_allowed_packet" in (await Writer(my).propose("DELETE FROM t")).irreversible
 
 
 @pytest.mark.parametrize("my", MYSQL_PRODUCTS[1:], indirect=True)  # MySQL returns such a value whole

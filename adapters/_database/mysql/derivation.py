@@ -16,6 +16,7 @@ from typing import Any, Final
 from adapters._database.mysql.assignments import from_old_values
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.text_comparisons import with_conversion_warnings
+from adapters._database.mysql.text_conversions import conversion_warnings
 from adapters._database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters._database.preview.inserts import Derivations, InsertDerivation, UpsertDerivation
 from adapters._database.preview.screening import Screened
@@ -72,13 +73,16 @@ class _Queries(Derivation):
         """A SELECT only warns of a failed conversion, after which `name = 0` matches every name."""
         async with self._session.stream(query) as results:
             yield results
-        for number, message in await self._session.warnings():
-            if number not in _HARMLESS_WARNINGS:
-                raise Rejected(
-                    "invalid_value",
-                    f"The database warns: {message.rstrip('.')}. The statement could match or store something else "
-                    "than it says. Give each value its column's type, and compare text with a quoted string.",
-                )
+        warnings = [message for number, message in await self._session.warnings() if number not in _HARMLESS_WARNINGS]
+        if not (warnings or self.source.locks or self.source.evaluates):
+            tables = self.screened.mentioned.values()
+            warnings = await conversion_warnings(self.source, query, self.statement.text, tables)
+        if warnings:
+            raise Rejected(
+                "invalid_value",
+                f"The database warns: {warnings[0].rstrip('.')}. The statement could match or store something else "
+                "than it says. Give each value its column's type, and compare text with a quoted string.",
+            )
 
     def _require_not_generated(self, column: Column, value: Fragment | None) -> None:
         if column.is_generated and str(value).lower() != "default":

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from adapters._database.mysql.long_values import packet_limit, sent_ahead
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, Unknown, Value, known, pick
 from adapters._database.rows.dialect import column_list
@@ -51,7 +52,8 @@ class RowWriter:
 
     async def insert(self, columns: Sequence[str], rows: Sequence[Row]) -> None:
         """Insert rows in order."""
-        values = (", ".join(self._literal(name, row[name]) for name in columns) for row in rows)
+        sent = await self._sent_ahead(columns, rows)
+        values = (", ".join(sent.get(name) or self._literal(name, row[name]) for name in columns) for row in rows)
         await self._run(f"INSERT INTO {self.table.sql} ({column_list(columns)}) VALUES ({'), ('.join(values)})")
 
     async def update(self, changes: Sequence[RowChange]) -> None:
@@ -61,7 +63,10 @@ class RowWriter:
             for change in changes:
                 await self.update([change])
             return
-        assignments = ", ".join(f"{quoted(name)} = {self._new_value(name, changes)}" for name in changes[0].written)
+        written = changes[0].written
+        sent = await self._sent_ahead(written, [change.row for change in changes])
+        values = {name: sent.get(name) or self._new_value(name, changes) for name in written}
+        assignments = ", ".join(f"{quoted(name)} = {value}" for name, value in values.items())
         await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", rows)
 
     async def delete(self, rows: Sequence[Row]) -> None:
@@ -84,6 +89,10 @@ class RowWriter:
             elif isinstance(value, str):
                 conditions.append(f"HEX({read(quoted(name), column)}) = '{value.encode().hex().upper()}'")
         return " AND ".join(conditions) or "TRUE"
+
+    async def _sent_ahead(self, columns: Sequence[str], rows: Sequence[Row]) -> dict[str, str]:
+        """A large row is alone in its batch."""
+        return await sent_ahead(self.source.session, self.table, columns, rows[0]) if len(rows) == 1 else {}
 
     def _equals_one_of(self, rows: Sequence[Row]) -> str:
         return " AND ".join([*self._narrowing(rows), f"({' OR '.join(map(self.has_values, rows))})"])
@@ -158,7 +167,7 @@ class RowWriter:
         session = self.source.session
         size = len(sql.encode())
         if size > _ALWAYS_ACCEPTED_BYTES:
-            limit = int((await session.run("SELECT @@max_allowed_packet")).rows[0][0])
+            limit = await packet_limit(session)
             if size + 1 >= limit:
                 problem = f"Writing a row of {self.table.label} takes {size:,} bytes"
                 raise Rejected("invalid_value", f"{problem}, but the server's max_allowed_packet is {limit:,}.")

@@ -58,6 +58,14 @@ class ValueType:
         """Return a constant for a value."""
         return literal(value)
 
+    def to_bytes(self, value: str) -> bytes:
+        """Return a long value in the form in which it is sent."""
+        return value.encode()
+
+    def from_bytes(self, sql: str) -> str:
+        """Return an expression that reverses `to_bytes`, for an assignment."""
+        return f"CONVERT({sql} USING utf8mb4)"
+
     def assigned(self, sql: str) -> str:
         """Convert an expression to this type. It is evaluated only once, and `fitted` completes the conversion."""
         return f"CAST({sql} AS {self.cast})"
@@ -272,6 +280,12 @@ class _Binary(ValueType):
 
     def literal(self, value: str) -> str:
         return f"X'{bytes.fromhex(value).hex()}'"
+
+    def to_bytes(self, value: str) -> bytes:
+        return bytes.fromhex(value)
+
+    def from_bytes(self, sql: str) -> str:
+        return sql
 
     def assigned(self, sql: str) -> str:
         return f"CAST({sql} AS BINARY)"

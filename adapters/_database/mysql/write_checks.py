@@ -7,6 +7,8 @@ from typing import Final
 
 from adapters._database.connection.client import Database
 from adapters._database.mysql.catalog import MysqlCatalog
+from adapters._database.mysql.json_values import warn_of_typed_values
+from adapters._database.mysql.long_values import unrestorable
 from adapters._database.mysql.names import quoted
 from adapters._database.mysql.row_order import require_valid_order
 from adapters._database.preview.prediction import Effect, Mode
@@ -44,6 +46,7 @@ class MysqlWriteChecks(WriteChecks):
             raise Rejected("permission_denied", lack)
         self._require_generated_key(effect)
         self._note_generated_key(effect)
+        await warn_of_typed_values(self._database, self._source, effect)
         if effect.mode is Mode.LISTED:
             await require_valid_order(self._source, table, [each for each in effect.changes if not each.cause])
         effect.notes += [*_timestamp_notes(effect), *_cascade_notes(effect)]
@@ -51,7 +54,7 @@ class MysqlWriteChecks(WriteChecks):
             effect.notes.append(_OTHER_DATABASES)
 
     async def undo_obstacles(self, effect: Effect) -> dict[Table, str]:
-        found = {}
+        found = await unrestorable(self._source.session, effect.changes)
         for table, action, written in dict.fromkeys((each.table, each.action, each.written) for each in effect.changes):
             reverse = REVERSE[action]
             if lack := _lack(table, reverse, written or table.columns):
