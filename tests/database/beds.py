@@ -220,7 +220,8 @@ class MysqlBed(Bed):
         self.earlier_logins = self.wrapped_logins()
         server.sql(
             f"""CREATE DATABASE {self.name} CHARACTER SET utf8mb4;
-            CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}'; GRANT CREATE USER ON *.* TO {self.owner};
+            CREATE USER {self.owner} IDENTIFIED BY '{OWNER_PASSWORD}';
+            GRANT CREATE USER, PROCESS ON *.* TO {self.owner};
             GRANT ALL ON `remit\\_%`.* TO {self.owner} WITH GRANT OPTION;
             GRANT ALL ON {self.name}.* TO {self.owner} WITH GRANT OPTION"""
         )

@@ -217,6 +217,18 @@ async def test_an_owner_of_one_database_is_told_two_ways_to_keep_backups_working
     assert my.sql(f"SHOW TABLES FROM {my.name}_remit") == [("other",)]
 
 
+@pytest.mark.parametrize("my", ["mysql"], indirect=True)  # it writes a binary log by default
+async def test_no_second_database_is_created_if_it_could_stop_a_replica(my, desk, app):
+    my.sql(f"REVOKE PROCESS ON *.* FROM {my.owner}")
+    assert "replica" in str((await wrapped(desk, my))["notes"])
+    prefix = section(desk)["marker_schema"]
+    assert my.sql(f"SHOW DATABASES LIKE '{prefix}'") == []
+    my.sql(f"GRANT PROCESS ON *.* TO {my.owner}")
+    await wrapped(desk, my)
+    assert my.sql(f"SHOW DATABASES LIKE '{prefix}'") == [(prefix,)]
+    dump_and_restore(my, app, "--routines")
+
+
 async def test_tls_is_used_and_checked_as_the_url_says(my, desk):
     my.sql(SHOP)
     if my.is_mariadb:  # it has no certificate unless it is given one

@@ -1,7 +1,5 @@
 """Warns of the values inside MySQL's binary JSON that text cannot express, such as a DECIMAL or a DATE."""
 
-# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
-
 from __future__ import annotations
 
 from collections import defaultdict

@@ -1,7 +1,7 @@
 """Chooses the database for the catalog procedure and the masking views.
 
 Only their definer or an administrator can dump and restore them, so in the application's database they would break
-its backups.
+its backups. In another database, they stop a replica that copies only the application's.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from adapters._database.setup.plan import Request
 
 
 def with_remit_database(settings: Settings, found: Survey, request: Request) -> Settings:
-    """Use the database that the URL or an earlier run chose, or else a new one if setup may create it."""
+    """Use the database that the URL or an earlier run chose, or else a new one if that is allowed and safe."""
     address = parse_address(settings.url)
     chosen = address.remit_database
     if request.saved and not chosen:
@@ -30,20 +30,34 @@ def with_remit_database(settings: Settings, found: Survey, request: Request) -> 
 
 
 def _may_create(database: str, found: Survey, request: Request) -> bool:
+    if found.may_have_replicas:
+        return False
     if request.is_for_administrator:
         return request.saved is None  # after a move, writes would fail until the SQL has been run
     return not missing_privileges(found.grants, REMIT_DATABASE_PRIVILEGES, database)
 
 
-def backup_notes(settings: Settings, found: Survey) -> list[str]:
+def _how_to_separate(found: Survey, request: Request) -> str:
+    database = f"{found.database}_remit"
+    advice = f"To avoid that, add ?remit-database={database} to the URL."
+    if found.may_have_replicas:
+        advice += " A replica that copies only some databases must then copy that one too, or it stops."
+    if not request.is_for_administrator and missing_privileges(found.grants, REMIT_DATABASE_PRIVILEGES, database):
+        grant = f"GRANT ALL ON {quoted(database)}.* TO {owner_account(found)} WITH GRANT OPTION;"
+        advice += f" An administrator must first run: {grant}"
+    return advice
+
+
+def backup_notes(settings: Settings, found: Survey, request: Request) -> list[str]:
     """Say which backups the procedure and the views can still break."""
     database = remit_database(settings)
     views = (masking_view(settings, table) for table in masked_tables(settings))
     options = shlex.join(f"--ignore-table={database}.{view}" for view in views)
     if database != found.database:
         notes = [
-            f"The database {database} keeps Remit's definitions out of the dumps of {found.database}. If a replica "
-            f"copies only some databases, add this one first, or add ?remit-database={found.database} to the URL."
+            f"The database {database} keeps Remit's definitions out of the dumps of {found.database}. A replica that "
+            f"copies only {found.database} would stop, so it must copy both. Or add ?remit-database={found.database} "
+            "to the URL."
         ]
         if options:
             notes.append(
@@ -51,11 +65,9 @@ def backup_notes(settings: Settings, found: Survey) -> list[str]:
                 f"a dump of all databases stops at the broken view unless it has: {options}"
             )
         return notes
-    separate = f"{found.database}_remit"
     notes = [
         f"This can break your backups: with the procedure in {found.database}, `mysqldump --routines` works only for "
-        f"that account or an administrator. To avoid that, add ?remit-database={separate} to the URL, after an "
-        f"administrator has run: GRANT ALL ON {quoted(separate)}.* TO {owner_account(found)} WITH GRANT OPTION;"
+        f"that account or an administrator. {_how_to_separate(found, request)}"
     ]
     if options:
         notes.append(

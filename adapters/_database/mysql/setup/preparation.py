@@ -186,7 +186,7 @@ def _server_notes(settings: Settings, found: Survey, request: Request) -> list[s
     definer = "whoever runs this SQL" if request.is_for_administrator else found.account
     notes = [
         f"The procedure lists triggers and foreign keys with the rights of {definer}, so keep that account.",
-        *backup_notes(settings, found),
+        *backup_notes(settings, found, request),
     ]
     if missing_privileges(found.grants, ["SELECT", "TRIGGER"], found.database):
         notes.append(

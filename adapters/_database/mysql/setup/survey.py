@@ -21,6 +21,7 @@ from adapters._database.setup.survey import Relation
 _SERVER: Final = """
 SELECT DATABASE(), CURRENT_USER(), VERSION(), @@read_only, @@log_bin AND @@binlog_format = 'STATEMENT'
 """
+_LOG_READERS: Final = "SELECT 1 FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
 _COLUMNS: Final = f"""
 SELECT table_schema, table_name, column_name, {TYPE_NAME}, collation_name, generation_expression
 FROM information_schema.columns WHERE table_schema = DATABASE() ORDER BY table_name, ordinal_position
@@ -67,6 +68,7 @@ class Survey:
     Attributes:
         account: The owner, as USER@HOST.
         logs_statements: The binary log has statements instead of rows.
+        may_have_replicas: A replica is connected, or the owner cannot tell.
         relations: The application's tables, views and sequences.
         own_tables: The marker tables and masking views.
         remit_database: Where an earlier run put its objects, which are among `remit_views` and `remit_routines`.
@@ -80,6 +82,7 @@ class Survey:
     version: str
     is_read_only: bool
     logs_statements: bool
+    may_have_replicas: bool
     is_encrypted: bool
     grants: list[Grant]
     relations: list[Relation]
@@ -116,6 +119,7 @@ async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> 
     derived += [(row[:3], (*row[:2], name)) for row in columns for name in _names(row[5] or "")]
     by_name = tables_by_name(types)
     in_triggers = {name for _, code in triggers for name in _names(code)}
+    grants = await own_grants(query)
     return Survey(
         database=database,
         account=account,
@@ -123,7 +127,8 @@ async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> 
         is_read_only=read_only not in ("0", "OFF"),
         logs_statements=logs_statements == "1",
         is_encrypted=any(cipher for _, cipher in await query("SHOW SESSION STATUS LIKE 'Ssl_cipher'")),
-        grants=await own_grants(query),
+        may_have_replicas=await _may_have_replicas(query, grants),
+        grants=grants,
         relations=_relations(types, views, routines, {name for (name,) in await query(_SEQUENCES)}),
         own_tables=own_tables,
         remit_database=remit_database,
@@ -136,6 +141,15 @@ async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> 
         indirect_tables={row[1] for row in foreign_keys} | {name for _, name in types if name.lower() in in_triggers},
         other_engines=[name for (name,) in await query(_OTHER_ENGINES)],
     )
+
+
+async def _may_have_replicas(query: Query, grants: Sequence[Grant]) -> bool:
+    if await query("SELECT @@log_bin") == [("0",)]:
+        return False
+    if status := await query("SHOW GLOBAL STATUS LIKE 'Slaves_connected'"):  # only MariaDB has it
+        return int(status[0][1]) > 0
+    sees_sessions = any(grant.privilege in ("PROCESS", "ALL PRIVILEGES") for grant in grants if not grant.schema)
+    return not sees_sessions or bool(await query(_LOG_READERS))
 
 
 def engine_warnings(settings: Settings, tables: Sequence[str]) -> list[str]:
