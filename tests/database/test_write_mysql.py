@@ -364,6 +364,7 @@ async def test_a_row_beyond_the_packet_limit_is_restored(my):
     )
     await writer.round_trip("DELETE FROM t")
     await writer.round_trip("UPDATE t SET a = '', c = NULL, d = '1'")
+    assert my.read("SELECT LENGTH(a) + LENGTH(b) + LENGTH(c) > @@max_allowed_packet FROM t") == [(1,)]
 
 
 @pytest.mark.parametrize("my", MYSQL_PRODUCTS[:1], indirect=True)  # MariaDB stores JSON as text
