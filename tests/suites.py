@@ -13,6 +13,7 @@ SLOW = (
     "tests/conformance/test_sandbox_process.py",
     "tests/crash/",
     "tests/database/test_daily_words.py",
+    "tests/database/test_history_keys.py",
     "tests/e2e/",
     "tests/editorial/",
     "tests/evals/",

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
+from uuid import UUID
 
 from execution.core._all_changes import unpack
 from execution.core._attachments import full_receipt
@@ -23,6 +24,9 @@ _TABLE_WORDS_MAX: Final = 3
 _PATH_PARTS_MAX: Final = 4
 _RUN_MAX: Final = 100_000
 _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
+_BINARY: Final = re.compile(r"""(?<![^\s("'])(?:0x|\\+x|x')([0-9a-f]+)(?![^\s),"'])""", re.IGNORECASE)
+"""A binary value, as each database writes it."""
+_UUID_DIGITS: Final = re.compile(r"\b[0-9a-f]{32}\b")
 _COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown)?$")
 """Follows the table's name in an entry that only counts rows."""
 _SECTION: Final = re.compile(rf"^@@ (?:{'|'.join(ChangeAction)}) .* @@$", re.MULTILINE)
@@ -54,8 +58,8 @@ class ChangedObject:
 
 
 def normalize(text: str) -> str:
-    """Return a name or a search text in a form that ignores case, quotes and spacing."""
-    return " ".join(search_words(_PUNCTUATION.sub(" ", text)))
+    """Return a name or a search text in a form that ignores case, quotes, spacing and a binary value's prefix."""
+    return " ".join(search_words(_PUNCTUATION.sub(" ", _BINARY.sub(r"\1", text))))
 
 
 def changed_objects(saga: SagaState) -> list[ChangedObject]:
@@ -118,7 +122,8 @@ def _value_lines(sign: str, value: ChangeValue) -> list[str]:
 def names_of(change: Change) -> set[str]:
     """Return the normalized texts that find this change."""
     if change.kind == _ROW:
-        return set(_row_names(change.key or _COUNT.sub("", change.name))) - {""}
+        names = {*_row_names(change.key or _COUNT.sub("", change.name)), _without_column_names(change.key)} - {""}
+        return names | set(map(_with_uuid_hyphens, names))
     paths = [path for name in (change.key or change.name, change.destination) for path in _path_endings(name)]
     return {normalize(f"{kind} {path}") for kind in ("", change.kind) for path in ("", *paths)} - {""}
 
@@ -130,6 +135,18 @@ def _row_names(name: str) -> Iterator[str]:
     yield normalize(head)
     yield normalize(" ".join([head, *parenthesized[:1]]))
     yield normalize(name)
+
+
+def _without_column_names(key: str) -> str:
+    """Return `film_actor 1 23` for `film_actor (actor_id 1, film_id 23)`. Empty for a key of one column."""
+    table, _, columns = key.partition(" (")
+    values = [column.partition(" ")[2] for column in columns.split(", ")]
+    return normalize(" ".join([table, *values])) if len(values) > 1 else ""
+
+
+def _with_uuid_hyphens(name: str) -> str:
+    """Applications store a UUID as 16 bytes, and show it with hyphens."""
+    return _UUID_DIGITS.sub(lambda digits: str(UUID(digits[0])), name)
 
 
 def _first_words(text: str) -> list[str]:

@@ -11,7 +11,7 @@ from adapters._database.review.differences import Difference, as_json, json_diff
 from adapters._database.review.labels import Labels, label_columns
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.changes import LEFT_OUT, Row, RowChange
-from adapters._database.rows.display import ACTIONS, joined, row_name, shortened, shown
+from adapters._database.rows.display import ACTIONS, joined, row_key, shortened, shown
 from remit import Change
 
 NEW_VALUE_CHARS_MAX: Final = 10_000
@@ -29,7 +29,7 @@ class Entries:
 
     def of(self, change: RowChange, irreversible: str = "") -> Change:
         """Return a row's entry. An update shows what differs in its assigned columns, or all if the row has no key."""
-        key = row_name(self.labels.dialect, change.table, change.before or change.row)
+        key = row_key(self.labels.dialect, change.table, change.before or change.row)
         change = _for_approver(change)
         name = self.labels.name(change.table, change.before or change.row)
         cautions = []

@@ -12,6 +12,7 @@ from remit import ChangeAction, Fact
 
 PARTS_MAX: Final = 8
 _NAME_CHARS_MAX: Final = 60
+_KEY_CHARS_MAX: Final = 255
 _KEYLESS_NAME_COLUMNS: Final = 4
 ACTIONS: Final = {"insert": ChangeAction.CREATE, "update": ChangeAction.CHANGE, "delete": ChangeAction.DELETE}
 
@@ -38,13 +39,20 @@ def shortened(value: object, chars_max: int) -> Any:
     return f"{value[:chars_max]}… <{len(value):,} characters in all>"
 
 
-def shown_values(dialect: Dialect, table: Table, columns: Sequence[str], values: Sequence[Value]) -> str:
+def shown_values(
+    dialect: Dialect, table: Table, columns: Sequence[str], values: Sequence[Value], chars_max: int = _NAME_CHARS_MAX
+) -> str:
     """Return text such as `actor_id 1, film_id 23`."""
     pairs = zip(columns, values, strict=True)
-    return ", ".join(f"{name} {shown(dialect, table, name, value, _NAME_CHARS_MAX)}" for name, value in pairs)
+    return ", ".join(f"{name} {shown(dialect, table, name, value, chars_max)}" for name, value in pairs)
 
 
-def row_name(dialect: Dialect, table: Table, row: Row) -> str:
+def row_key(dialect: Dialect, table: Table, row: Row) -> str:
+    """Return the name by which a search finds a row. It has room for long keys, such as digests and URLs."""
+    return row_name(dialect, table, row, _KEY_CHARS_MAX)
+
+
+def row_name(dialect: Dialect, table: Table, row: Row, chars_max: int = _NAME_CHARS_MAX) -> str:
     """Return a name such as `customer 41`. A row without a key is named by its first columns."""
     key = table.visible_key
     if not key:
@@ -54,8 +62,8 @@ def row_name(dialect: Dialect, table: Table, row: Row) -> str:
     if any(isinstance(value, Unknown) and not isinstance(value, Masked) for value in values):
         return f"{table.label} (new)"
     if len(key) == 1:
-        return f"{table.label} {shown(dialect, table, key[0], values[0], _NAME_CHARS_MAX)}"
-    return f"{table.label} ({shown_values(dialect, table, key, values)})"
+        return f"{table.label} {shown(dialect, table, key[0], values[0], chars_max)}"
+    return f"{table.label} ({shown_values(dialect, table, key, values, chars_max)})"
 
 
 def joined(parts: Sequence[str]) -> str:

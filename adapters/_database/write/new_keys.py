@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from adapters._database.preview.forecast import Forecast
 from adapters._database.rows.changes import RowChange, by_table
-from adapters._database.rows.display import row_name
+from adapters._database.rows.display import row_key
 
 _BYTES_MAX: Final = 8_000
 _FIELD_BYTES_MAX: Final = 12_000
@@ -20,11 +20,11 @@ _WHOLE_NUMBER: Final = re.compile(r"[1-9][0-9]{0,14}")
 def result_data(found: Forecast, written: Sequence[RowChange]) -> dict[str, Any]:
     """Return the result's field for the keys that the preview did not have. Those that do not fit are counted."""
     predicted = [change for effect in found.effects for change in effect.changes if change.before is None]
-    known = {row_name(found.dialect, change.table, change.row) for change in predicted}
+    known = {row_key(found.dialect, change.table, change.row) for change in predicted}
     inserted = by_table(change for change in written if change.before is None and change.table.visible_key)
     tables = {}
     for table, changes in inserted.items():
-        names = [row_name(found.dialect, table, change.row) for change in changes]
+        names = [row_key(found.dialect, table, change.row) for change in changes]
         if keys := [name.removeprefix(f"{table.label} ") for name in names if name not in known]:
             room = _BYTES_MAX // len(inserted) - len(json.dumps(table.label))
             tables[table.label] = _packed(keys, room)
