@@ -168,7 +168,7 @@ def _statement_label(path: str) -> str:
     found = _STATEMENT_MEMBER.fullmatch(path)
     if found is None:
         return ""
-    member = "SQL" if found[2] == "sql" else "rows"
+    member = "SQL" if found[2] == "sql" else "expected rows"
     return f"Statement {int(found[1]) + 1}: {member}"
 
 

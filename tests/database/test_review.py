@@ -9,6 +9,7 @@ import pytest
 
 from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.review.differences import json_difference
+from adapters._database.review.time_shifts import time_shifts
 from adapters._database.rows.geometry import as_coordinates
 from server.admin._argument_layout import argument_blocks
 from tests.connectors import call, connected
@@ -31,7 +32,8 @@ INSERT INTO customer VALUES (41, 'Ann', 'Lee', 'ann@example.com'), (14, 'Bob', '
 SIDEWAYS = "return [...document.querySelectorAll('html, .wide')].filter((e) => e.scrollWidth > e.clientWidth).length"
 RISE = ("UPDATE product SET price = CASE WHEN id IN (7, 800, 1499) THEN 0.01 ELSE round(price * 1.1, 2) END", 1500)
 RISE_SUMMARY = (
-    "price becomes 0.01 in 3 rows of product: product 7 (Lamp 7), product 800 (Lamp 800) and product 1499 (Lamp 1499).",
+    "Exception: price becomes 0.01 in 3 rows of product: "
+    "product 7 (Lamp 7), product 800 (Lamp 800) and product 1499 (Lamp 1499).",
     "price rises by 10% in 1,497 rows of product.",
 )
 
@@ -123,7 +125,7 @@ async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db,
     monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(db, STORE)
     counted = (await writer.propose(RISE)).preview.changes
-    assert counted.summary[0].startswith("price becomes 0.01 in 3 rows of product: product 7")
+    assert counted.summary[0].startswith("Exception: price becomes 0.01 in 3 rows of product: product 7")
     assert (counted.summary[1], counted.all_changes) == (RISE_SUMMARY[1], ())
     assert sum(each.count for each in counted.changes) == 1500
     deleted = await writer.propose(("DELETE FROM product", 1500))
@@ -244,7 +246,7 @@ async def test_a_row_that_links_a_person_to_something_names_both(db):
 )
 def test_sql_is_broken_only_at_real_clauses(lines):
     counts, sql = argument_blocks({"statements": [{"sql": " ".join(lines), "rows": 1}]})
-    assert (sql.heading, sql.lines, counts.rows) == ("Statement 1: SQL", lines, [("Statement 1: rows", "1")])
+    assert (sql.heading, sql.lines, counts.rows) == ("Statement 1: SQL", lines, [("Statement 1: expected rows", "1")])
 
 
 @on_all_databases
@@ -254,3 +256,26 @@ async def test_a_text_that_is_named_after_its_table_is_a_label(db):
         INSERT INTO city VALUES (1, 'Oslo'), (2, 'Lima'); INSERT INTO tax VALUES (5, 2.5, 1)"""
     (moved,) = (await Writer(db, schema).propose("UPDATE tax SET city_id = 2")).changes
     assert (moved.name, moved.after) == ("tax 5 of city 1 (Oslo)", {"city_id": "2 (Lima)"})
+
+
+@on_all_databases
+async def test_dates_are_summed_up_by_how_far_they_move(db):
+    rows = ", ".join(f"({n}, '2024-01-{n:02} 10:00:00', '2024-01-{n + 2:02} 10:00:00')" for n in range(1, 29))
+    schema = f"""CREATE TABLE loan (id integer PRIMARY KEY, due timestamp NULL, asked timestamp NULL);
+        INSERT INTO loan VALUES {rows}; UPDATE loan SET asked = '2031-05-05 11:00:00' WHERE id = 17"""
+    odd, usual = (await Writer(db, schema).propose(("UPDATE loan SET due = asked", 28))).preview.changes.summary
+    assert ("loan 17" in odd, usual) == (True, "due moves 2 days later in 27 rows of loan.")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "shifts"),
+    [
+        ("2024-01-31", "2024-02-29", ["moves 1 month later", "moves 29 days later"]),
+        ("2024-03-01 00:30:00+00", "2024-02-29 22:30:00+00", ["moves 2 hours earlier"]),
+        ("2024-03-01 00:30:00", "2024-03-02 00:30:00+00", []),
+        ("0000-00-00", "2024-01-01", []),
+        ("20240101", "20240102", []),
+    ],
+)
+def test_only_comparable_times_have_a_shift(old, new, shifts):
+    assert list(time_shifts(old, new)) == shifts

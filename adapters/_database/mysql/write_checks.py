@@ -145,7 +145,7 @@ def _cascade_notes(effect: Effect) -> Iterator[str]:
         yield f"Rows that a foreign key changes do not fire their triggers: {skipped}."
     fired_by_undo = _trigger_names((table, REVERSE[action]) for table, action in events)
     if effect.action == "delete" and fired_by_undo:
-        yield f"An undo would fire these triggers: {fired_by_undo}."
+        yield f"If you undo this, restoring the rows will fire these triggers: {fired_by_undo}."
 
 
 def _trigger_names(events: Iterable[tuple[Table, Action]]) -> str:

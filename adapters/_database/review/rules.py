@@ -11,6 +11,7 @@ from itertools import accumulate
 from typing import Any, Final
 
 from adapters._database.review.differences import json_difference
+from adapters._database.review.time_shifts import time_shifts
 
 _NUMBER: Final = re.compile(r"-?\d{1,30}(\.\d{1,30})?")
 _FLOAT_NOISE: Final = 1e-14
@@ -69,7 +70,7 @@ def quoted_value(value: object) -> str:
 
 def candidates(old: object, new: object) -> Iterator[Rule]:
     """Yield the rules that could explain one change, the plainest first."""
-    for kind in ("value", "amount", "function", "suffix", "prefix", "keys"):
+    for kind in ("value", "amount", "time", "function", "suffix", "prefix", "keys"):
         yield from _exact_rules(kind, old, new)
     first, second = _number(old), _number(new)
     if first and second and first != second:
@@ -111,6 +112,8 @@ def _exact_rules(kind: str, old: object, new: object) -> list[Rule]:
         return [Rule(kind, amount)] if amount else []
     if not (isinstance(old, str) and isinstance(new, str)) or old == new:
         return []
+    if kind == "time":
+        return [Rule(kind, words) for words in time_shifts(old, new)]
     if kind == "function":
         return [Rule(kind, words) for words, function in _TEXT_FUNCTIONS.items() if function(old) == new]
     if kind == "suffix":

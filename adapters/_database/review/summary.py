@@ -56,7 +56,7 @@ def _assignments(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
         for rule, group in sorted(groups.items(), key=lambda item: item[1].count):
             start = f"{name} {_describe(rule, name, group, labels)} in {rows(group.count)} of {table.label}"
             if patterns.is_rare(group) and (rule is None or rule.kind != "same"):
-                yield Finding(f"{start}: {_names([group], labels)}.", group.examples)
+                yield Finding(f"Exception: {start}: {_names([group], labels)}.", group.examples)
             else:
                 yield Finding(f"{start}.")
 
