@@ -151,7 +151,8 @@ class Write(ConditionalWrite):
             other facts may differ. Rules are never erased, so these facts must not hold personal data.
         facts: A pydantic model that describes the facts of its previews, so that mistakes in a rule are refused.
         dry_run: Like `preview`, but its result goes to an agent that asks for a preview and may read the system. So it
-            must show only what the connector's reads would. It runs as a read, and its `Call` has no keys.
+            must show only what the connector's reads would. It runs as a read, and its `Call` has no keys. The dry runs
+            of a plan share `call.planned`.
     """
 
     name: str

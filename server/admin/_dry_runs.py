@@ -11,24 +11,23 @@ from execution.bus._signals import NEW_READ
 from execution.ports._reads import ReadFailed
 from execution.store import _reads, workers
 from execution.store._reads import ReadRecord
-from server.agent_api._dry_runs import DryRun, with_findings, without_findings
-from server.agent_api.results import Preview
+from server.agent_api._dry_runs import DryRun, NotRead
 from server.installation import Installation
 
 _POLL_S: Final = 0.05
 
 
-async def checked_for_operator(at: Installation, operator: str, run: DryRun, preview: Preview) -> Preview:
-    """Add the worker's findings, or say why there are none."""
+async def read_for_operator(at: Installation, operator: str, run: DryRun) -> dict[str, Any]:
+    """Return the worker's findings. Raises NotRead."""
     if not await at.store.read(partial(workers.live_workers, now_ms=at.clock.now_ms())):
-        return without_findings(preview, "Only a running Remit can read the system: start `remit up`.")
+        raise NotRead("Only a running Remit can read the system: start `remit up`.")
     request = _new_request(at, operator, run)
     await at.store.transact(lambda conn: _reads.add(conn, request), locks=_reads.LOCKS)
     at.signals.send(NEW_READ)
     try:
-        return with_findings(preview, await _result_of(at, request))
+        return await _result_of(at, request)
     except ReadFailed as error:
-        return without_findings(preview, f"Reading {run.grant} failed with {error.code}.")
+        raise NotRead(f"Reading {run.grant} failed with {error.code}.") from None
 
 
 def _new_request(at: Installation, operator: str, run: DryRun) -> ReadRecord:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from capabilities.details import GrantAction
+from execution.admission._groups import group_proposal
 from execution.admission.repeat import build_repeat_proposal
-from execution.proposal import IntakeRefused, Proposal, Proposer
+from execution.core._groups import GROUP_KIND
+from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.text.timestamps import parse_instant
-from server.admin._dry_runs import checked_for_operator
+from server.admin._dry_runs import read_for_operator
 from server.admin.lookup import find_status, saga_of
 from server.admin.proposals import (
     explain_intake_refusals,
@@ -20,8 +24,9 @@ from server.admin.proposals import (
     publication_to_withdraw,
 )
 from server.agent_api import request
-from server.agent_api._dry_runs import dry_run_of
-from server.agent_api._requests import ProposalCall
+from server.agent_api._dry_runs import checked_preview
+from server.agent_api._plans import plan_offers
+from server.agent_api._requests import PlanCall, ProposalCall
 from server.agent_api._wrapped import wrapped_offers
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.offers import ProposeTool, propose_tools_for
@@ -40,27 +45,64 @@ async def preview_publication(at: Installation, given: Mapping[str, Any], operat
 async def preview_tool_call(at: Installation, grant: str, given: Mapping[str, Any], operator: str) -> Preview:
     """Preview a call of an intent's tool. Raises CommandFailed."""
     offer = _find_tool(at, grant)
-    try:
+    with _explain_invalid_arguments():
         call = offer.request(offer.normalize(given))
-        assert isinstance(call, ProposalCall), "the tool of an intent makes one proposal"
-        wanted = call.proposal
-        payload = await request.find_payload(wanted, StoreRecords(at.store, at.clock))
+        if isinstance(call, PlanCall):
+            proposal, proposer, size = await _prepare_plan(at, call, operator)
+        else:
+            assert isinstance(call, ProposalCall), "the tool for undos cannot be named here"
+            proposal, proposer, size = await _prepare_call(at, call.proposal, operator)
+    preview = await _dry_run(at, proposal, proposer, content_bytes=size)
+    return await checked_preview(at.catalog, proposal, preview, partial(read_for_operator, at, operator))
+
+
+@contextmanager
+def _explain_invalid_arguments() -> Iterator[None]:
+    try:
+        yield
     except GatewayRefused as error:
         found = error.refusal
         said = (
             f"Cannot preview this proposal: {found.code.replace('_', ' ')}{f' ({found.field})' if found.field else ''}."
         )
         raise CommandFailed(found.code, said, found.fix, ExitCode.USAGE) from None
+
+
+async def _prepare_call(at: Installation, wanted: Proposal, operator: str) -> tuple[Proposal, Proposer, int]:
+    """Return the proposal with its content, its assumed proposer and the content's size."""
+    payload = await request.find_payload(wanted, StoreRecords(at.store, at.clock))
     proposal = request.with_payload(wanted, payload)
-    publish_at = proposal.arguments.get("publish_at") if grant == GrantAction.PUBLISH else None
-    preview = await _dry_run(at, proposal, _assumed_proposer(at, operator, publish_at), content_bytes=payload.size)
-    if run := dry_run_of(at.catalog, proposal, preview):
-        return await checked_for_operator(at, operator, run, preview)
-    return preview
+    publish_at = proposal.arguments.get("publish_at") if proposal.intent == GrantAction.PUBLISH.action else None
+    return proposal, _assumed_proposer(at, operator, publish_at), payload.size
+
+
+async def _prepare_plan(at: Installation, plan: PlanCall, operator: str) -> tuple[Proposal, Proposer, int]:
+    """Like `_prepare_call`, for a plan or for one call that changes several objects."""
+    calls = []
+    total = 0
+    for call in plan.calls:
+        proposal, proposer, size = await _prepare_call(at, call.proposal, operator)
+        calls.append(
+            GroupCall(tool=call.tool, proposal=proposal, proposer=proposer, uses=call.uses, continues=call.continues)
+        )
+        total += size
+    with explain_intake_refusals():
+        return (*group_proposal(plan.title, calls, plan.repeat_of), total)
+
+
+def _plan_tool(at: Installation) -> ProposeTool:
+    single = [grant for grant in at.config.settings.grants() if grant not in at.catalog.servers]
+    offers = plan_offers([*propose_tools_for(at.catalog, single), *wrapped_offers(at.catalog)])
+    if not offers:
+        fix = "Add a system with `remit wrap`."
+        raise CommandFailed("unknown_intent", "This home has no tools for a plan.", fix, ExitCode.USAGE)
+    return offers[0]
 
 
 def _find_tool(at: Installation, name: str) -> ProposeTool:
-    """Return the tool of the intent `NAME` or `SERVER.TOOL`. Raises CommandFailed."""
+    """Return the tool of the intent `NAME` or `SERVER.TOOL`, or the one for plans. Raises CommandFailed."""
+    if name == GROUP_KIND and name not in at.config.settings.intent:
+        return _plan_tool(at)
     grant, _, tool = name.partition(".")
     if (server := at.catalog.servers.get(grant)) is None:
         return propose_tools_for(at.catalog, [name])[0]

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeAlias
 
 from capabilities.token import Capability
 from execution.catalog import Catalog
-from execution.core._tools import dry_run_name
-from execution.proposal import Proposal
+from execution.core._tools import PLAN_DRY_RUN, dry_run_name
+from execution.proposal import GroupCall, Proposal
 from server.agent_api._reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused
-from server.agent_api.preview import NOT_CHECKED
+from server.agent_api.preview import NOT_CHECKED, ToolPreview
 from server.agent_api.results import Preview
 
 
-class CheckedPreview(Preview):
+class CheckedPreview(ToolPreview):
     """A preview with the system's findings. `refused_with` is the code with which a proposal would fail."""
 
     refused_with: str | None = None
@@ -34,39 +35,108 @@ class DryRun:
     arguments: dict[str, Any]
 
 
-def dry_run_of(catalog: Catalog, proposal: Proposal, preview: Preview) -> DryRun | None:
-    """Return None if the tool has no dry run, or if the proposal would only return an existing command."""
-    grant, _, tool = proposal.intent.removeprefix("propose_").partition(".")
+class NotRead(Exception):
+    """A dry run has no result. The message is a sentence that says why."""
+
+
+Reader: TypeAlias = Callable[[DryRun], Awaitable[dict[str, Any]]]
+
+
+async def checked_preview(catalog: Catalog, proposal: Proposal, preview: Preview, read: Reader) -> Preview:
+    """Add the systems' findings, or say why there are none. An existing command gets none."""
+    if preview.command_id:
+        return preview
+    if proposal.calls:
+        return await _checked_plan(catalog, proposal.calls, preview, read)
+    run = _dry_run_of(catalog, proposal)
+    if run is None:
+        return preview
+    try:
+        found = await read(run)
+    except NotRead as error:
+        return _without_findings(preview, [str(error)])
+    if found.get("is_error"):
+        return _refused(preview, found)
+    return _with_findings(preview, [f"If it ran now: {found['counts']}"], found)
+
+
+async def read_for_agent(
+    reads: ReadService, identify: Callable[[], Awaitable[Capability]], run: DryRun
+) -> dict[str, Any]:
+    """Return a dry run's result. Raises NotRead, also for an agent that may not read the system."""
+    capability = await identify()
+    if run.place not in reads.allowed_places(capability, run.grant, run.name):
+        raise NotRead(f"This agent may not read {run.grant}.")
+    try:
+        read = await reads.run(capability, run.grant, run.place, run.name, run.arguments)
+    except GatewayRefused as error:
+        raise NotRead(f"Reading {run.grant} failed with {error.refusal.code}. {error.refusal.fix}") from None
+    return read.result
+
+
+async def _checked_plan(catalog: Catalog, calls: Sequence[GroupCall], preview: Preview, read: Reader) -> Preview:
+    sentences = []
+    reasons = []
+    checked = {}
+    for run in _dry_runs_of_plan(catalog, calls):
+        try:
+            found = await read(run)
+        except NotRead as error:
+            reasons.append(str(error))
+            continue
+        if found.get("is_error"):
+            return _refused(preview, found)
+        sentences.append(f"If it ran now, in {run.grant}: {found['counts']}")
+        checked.update({each["call"]: each for each in found["calls"]})
+    reasons = list(dict.fromkeys(reasons))
+    if not checked:
+        return _without_findings(preview, reasons)
+    if unchecked := [str(position) for position in range(1, len(calls) + 1) if position not in checked]:
+        sentences.append(f"These calls were not checked against the data, and are not counted: {', '.join(unchecked)}.")
+    return _with_findings(preview, [*sentences, *reasons], {"calls": [checked[each] for each in sorted(checked)]})
+
+
+def _dry_runs_of_plan(catalog: Catalog, calls: Sequence[GroupCall]) -> list[DryRun]:
+    """Return one read for each system. It stops at a call that cannot be previewed, on which later ones may depend."""
+    listed: dict[tuple[str, str], list[dict[str, Any]]] = {}
+    stopped = set()
+    for position, call in enumerate(calls, start=1):
+        grant, tool = _system_and_tool(call.proposal)
+        system = (grant, call.proposal.site)
+        run = _dry_run_of(catalog, call.proposal)
+        if run is None or call.uses:
+            stopped.add(system)
+        elif system not in stopped:
+            listed.setdefault(system, []).append({"position": position, "tool": tool, "arguments": run.arguments})
+    return [DryRun(grant, place, PLAN_DRY_RUN, {"calls": own}) for (grant, place), own in listed.items()]
+
+
+def _dry_run_of(catalog: Catalog, proposal: Proposal) -> DryRun | None:
+    grant, tool = _system_and_tool(proposal)
     name = dry_run_name(tool)
     server = catalog.servers.get(grant)
-    if preview.command_id or server is None or name in server.tools or (grant, name) not in catalog.reads:
+    if server is None or name in server.tools or (grant, name) not in catalog.reads:
         return None
     return DryRun(grant, proposal.site, name, json.loads(proposal.content or b"{}")["arguments"])
 
 
-async def checked_for_agent(reads: ReadService, capability: Capability, run: DryRun, preview: Preview) -> Preview:
-    """Add the findings, or say why there are none. An agent that may not read the system gets none."""
-    if run.place not in reads.allowed_places(capability, run.grant, run.name):
-        return without_findings(preview, f"This agent may not read {run.grant}.")
-    try:
-        read = await reads.run(capability, run.grant, run.place, run.name, run.arguments)
-    except GatewayRefused as error:
-        return without_findings(preview, f"Reading {run.grant} failed with {error.refusal.code}. {error.refusal.fix}")
-    return with_findings(preview, read.result)
+def _system_and_tool(proposal: Proposal) -> tuple[str, str]:
+    grant, _, tool = proposal.intent.removeprefix("propose_").partition(".")
+    return grant, tool
 
 
-def without_findings(preview: Preview, reason: str) -> Preview:
-    """Say why the arguments were not checked against the system's data."""
-    return preview.model_copy(update={"say_to_user": f"{preview.say_to_user} {reason}"})
+def _without_findings(preview: Preview, reasons: Sequence[str]) -> Preview:
+    return preview.model_copy(update={"say_to_user": " ".join([preview.say_to_user, *reasons])})
 
 
-def with_findings(preview: Preview, found: dict[str, Any]) -> CheckedPreview:
-    """Add the result of the read."""
-    if found.get("is_error"):
-        code = found["code"]
-        said = f"This is only a preview; nothing was proposed. A proposal would be refused with {code}."
-        found = {"message": found["message"]}
-    else:
-        code = None
-        said = preview.say_to_user.replace(NOT_CHECKED, f"If it ran now: {found['counts']}")
-    return CheckedPreview(**dict(preview, say_to_user=said), refused_with=code, note=UNTRUSTED, untrusted=found)
+def _with_findings(preview: Preview, sentences: Sequence[str], found: dict[str, Any]) -> CheckedPreview:
+    said = preview.say_to_user.replace(NOT_CHECKED, " ".join(sentences))
+    return CheckedPreview(**dict(preview, say_to_user=said), note=UNTRUSTED, untrusted=found)
+
+
+def _refused(preview: Preview, error: dict[str, Any]) -> CheckedPreview:
+    said = f"This is only a preview; nothing was proposed. A proposal would be refused with {error['code']}."
+    found = {"message": error["message"]}
+    return CheckedPreview(
+        **dict(preview, say_to_user=said), refused_with=error["code"], note=UNTRUSTED, untrusted=found
+    )

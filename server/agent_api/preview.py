@@ -14,6 +14,7 @@ from typing import Any, Final
 from execution.admission.intake import Intake
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
+from execution.core._tools import wrapped_tool_name
 from execution.core.command import Command
 from execution.core.definition import ApprovalGate, Part, SagaDefinition, StepDefinition
 from execution.core.identity import BusinessKey
@@ -29,6 +30,10 @@ NOT_CHECKED: Final = "The arguments were not checked against the system's data."
 _KNOWN: Final = (
     "This version was proposed before; proposing the same values again returns that command. Nothing was proposed."
 )
+
+
+class ToolPreview(Preview):
+    """The preview of tool calls, whose steps are Remit's own and tell a person nothing about the change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +129,9 @@ def plan_of_command(root: Command, catalog: Catalog) -> PlanSummary:
 def preview_of(plan: PlanSummary, *, content_bytes: int | None = None, detailed: bool = False) -> Preview:
     """Build the result. `detailed` adds each step's key and recovery rules, for operators."""
     pivot = plan.definition.pivot
-    return Preview(
+    is_of_tools = "calls" in plan.params or wrapped_tool_name(plan.definition.name)
+    model = ToolPreview if is_of_tools else Preview
+    return model(
         accepted=False,
         say_to_user=_plan_summary_text(plan),
         idempotency_key=plan.key.shown(),

@@ -323,13 +323,14 @@ class GatewayTools:
         return await self._propose(admitted, request.wait_s, call, duplicate)
 
     async def _preview(self, admitted: AuthorizedProposal, call: IncomingToolCall) -> Preview:
-        from server.agent_api._dry_runs import checked_for_agent, dry_run_of
+        from server.agent_api._dry_runs import checked_preview, read_for_agent
 
         preview = await self._previewer.preview(admitted)
-        if self.reads and (run := dry_run_of(self.reads.catalog, admitted.proposal, preview)):
-            capability = await self.gateway.identify_caller(call.caller, call.name, "")
-            return await checked_for_agent(self.reads, capability, run, preview)
-        return preview
+        if self.reads is None:
+            return preview
+        identify = partial(self.gateway.identify_caller, call.caller, call.name, "")
+        read = partial(read_for_agent, self.reads, identify)
+        return await checked_preview(self.reads.catalog, admitted.proposal, preview, read)
 
     async def _authorize(self, request: ToolRequest, call: IncomingToolCall) -> AuthorizedProposal | Withdrawn:
         match request:

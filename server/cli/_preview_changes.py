@@ -12,6 +12,7 @@ from server.admin import approvals
 from server.admin._all_changes import fields_of
 from server.admin._recheck import with_current_notes
 from server.agent_api._dry_runs import CheckedPreview
+from server.agent_api.preview import ToolPreview
 from server.cli.approval_view import quote_untrusted, render_summary
 from server.cli.output import text_line
 from server.exits import CommandFailed
@@ -20,13 +21,27 @@ from server.installation import Installation
 _DIFF_LINES_MAX: Final = 32
 
 
-def render_findings(preview: CheckedPreview) -> Iterator[RenderableType]:
-    """Render the count, the summary and the first changes, or the refusal."""
-    found = preview.untrusted
+def render_tool_preview(preview: ToolPreview) -> Iterator[RenderableType]:
+    """Render the count, the summary and the first changes, or the refusal. The steps are only in the JSON."""
     yield text_line(preview.say_to_user, "bold")
+    for note in preview.notes or ():
+        yield text_line(f"Warning: {note}", "yellow")
+    if preview.command_id:
+        yield text_line(f"For its progress or result, run `remit status {preview.command_id}`.")
+    if not isinstance(preview, CheckedPreview):
+        return
+    found = preview.untrusted
     if preview.refused_with:
         yield quote_untrusted(found["message"].splitlines(), {})
-        return
+    elif "calls" in found:
+        for call in found["calls"]:
+            yield text_line(f"\nCall {call['call']}: {call['counts']}", "bold")
+            yield from _render_findings(call)
+    else:
+        yield from _render_findings(found)
+
+
+def _render_findings(found: Mapping[str, Any]) -> Iterator[RenderableType]:
     if sentences := [*found["warnings"], *found["summary"], *found["notes"]]:
         yield text_line("\nIn sum:", "bold")
         yield quote_untrusted([" ".join(each.split()) for each in sentences], {})

@@ -64,20 +64,23 @@ def publish(
 
 @plan.command("propose")
 def propose(
-    intent: Annotated[str, typer.Argument(help="Name of the intent, such as refund or files.write_file.")],
+    intent: Annotated[str, typer.Argument(help="Name of the intent, such as refund or files.write_file, or plan.")],
     file: Annotated[Path, typer.Argument(help="JSON file with the tool's arguments, or - for stdin.")],
     operator: NameOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Preview a proposal of any intent (dry run)."""
+    """Preview a proposal of any intent (dry run).
+
+    Exits with 1 if the system would refuse it.
+    """
     given = _read_arguments_file(file, 'Write the arguments as {"name": value, …}.')
 
     async def run_propose(at: Installation) -> Preview:
         from server.admin import plans
 
         is_wrapped = intent.partition(".")[0] in at.catalog.servers
-        grant = intent if is_wrapped else parse_intent(intent, at.config.settings.intent)
+        grant = intent if is_wrapped or intent == "plan" else parse_intent(intent, at.config.settings.intent)
         return await plans.preview_tool_call(at, grant, given, _preview_operator_name(at, operator))
 
     _show_preview(home, as_json, run_propose)
@@ -171,17 +174,21 @@ def card(
 
 
 def _show_preview(home: Path | None, as_json: bool, work: Callable[[Installation], Awaitable[Preview]]) -> None:
-    async def print_preview(at: Installation) -> None:
+    async def print_preview(at: Installation) -> str | None:
+        """Return the code with which the system would refuse the proposal, if any."""
         from server.agent_api._dry_runs import CheckedPreview
-        from server.cli._preview_changes import render_findings, render_waiting_changes
+        from server.agent_api.preview import ToolPreview
+        from server.cli._preview_changes import render_tool_preview, render_waiting_changes
 
         found = await work(at)
-        shown = list(render_findings(found)) if isinstance(found, CheckedPreview) else render_plan(found)
+        shown = list(render_tool_preview(found)) if isinstance(found, ToolPreview) else render_plan(found)
         if found.command_id and not as_json:
             shown += await render_waiting_changes(at, found.command_id)
         Output(as_json).show(found.model_dump(exclude_none=True), *shown)
+        return found.refused_with if isinstance(found, CheckedPreview) else None
 
-    with_installation(home, print_preview)
+    if with_installation(home, print_preview):
+        raise typer.Exit(ExitCode.FAILED)
 
 
 def _read_arguments_file(file: Path, fix: str) -> dict[str, Any]:

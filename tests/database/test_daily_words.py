@@ -1,11 +1,13 @@
 """What people and agents are told about a database change, from its preview to its undo."""
 
 import json
+import re
 from contextlib import asynccontextmanager
 from unittest.mock import Mock, patch
 
 import pytest
 
+from server.agent_api.errors import standard_refusal
 from tests.connectors import call, connected
 from tests.database.wrapping import change, wrapped
 from tests.database.writing import SHOP, dump, numbers
@@ -38,6 +40,8 @@ async def test_titles_are_quoted_and_internal_names_stay_in_json(shop):
     async with connected(shop) as agent:
         waiting = await agent.propose("shop_sql", NOTE | {"title": 'Fix" is done'})
         assert waiting["say_to_user"].startswith('"Fix\' is done" is waiting')
+        assert "SHOP_" not in await printed(shop, "preview", "show", waiting["command_id"])
+        assert "SHOP_APPROVAL" in (await shop.asks("preview", "show", waiting["command_id"])).stdout
         for verb in ("status", "why"):
             shown = await printed(shop, verb, waiting["command_id"])
             assert ("approval" in shown, "SHOP_" in shown, "sql-" in shown) == (True, False, False)
@@ -85,10 +89,52 @@ async def test_a_preview_has_the_rows_or_the_refusal_but_nothing_that_reads_hide
         assert "30" in refused["untrusted"]["message"]
         assert ((await desk.asks("ls")).document["commands"], dump(db)) == ([], before)
         assert (await agent.propose("shop_sql", change("DELETE FROM member")))["error_code"] == refused["refused_with"]
-    assert "remit up" in await printed(desk, "preview", "propose", "shop.sql", str(file))
+    shown = await printed(desk, "preview", "propose", "shop.sql", str(file))
+    assert ("remit up" in shown, "SHOP_" in shown) == (True, False)
     async with connected(desk, "--no-reads") as agent:
         blind = await agent.propose("shop_sql", rise, preview=True)
         assert ("untrusted" in blind, "not checked" in blind["say_to_user"]) == (False, True)
+
+
+async def test_the_preview_of_a_plan_reads_each_call_after_the_earlier_ones(any_db, tmp_path):
+    any_db.sql("CREATE TABLE member (id integer PRIMARY KEY, cents integer, email text, password_hash text)")
+    any_db.sql("INSERT INTO member VALUES (1, 100, 'private', 'private')")
+    desk, file = WrapDesk(tmp_path / "home"), tmp_path / "plan.json"
+    await wrapped(desk, any_db, "--mask", "email")
+    rise = call("shop_sql", **change("UPDATE member SET cents = cents + 5"))
+    delete = call("shop_sql", **change("DELETE FROM member WHERE cents = 105"))
+    late = call("shop_sql", **change("UPDATE member SET cents = 0"))
+    dependent = delete | {"use": [{"call": 1, "from": "/rows", "into": "/title"}]}
+
+    async def preview(*calls):
+        plan = {"title": "Tidy up", "calls": list(calls)}
+        file.write_text(json.dumps(plan))
+        return await agent.send("propose_plan", plan | {"preview": True})
+
+    async with running(desk) as agent:
+        found = await preview(rise, delete)
+        assert [each["first_changes"][0]["before"]["cents"] for each in found["untrusted"]["calls"]] == [100, 105]
+        assert ("1 row deleted" in found["say_to_user"], "private" in str(found)) == (True, False)
+        shown = await desk.asks("preview", "propose", "plan", str(file), as_json=False)
+        assert (shown.code, "Call 2: 1 row deleted" in shown.stdout) == (0, True)
+
+        refused = await preview(rise, delete, late)
+        assert refused["untrusted"]["message"].startswith("Call 3: ")
+        shown = await desk.asks("preview", "propose", "plan", str(file))
+        assert (shown.code, shown.document["refused_with"]) == (1, "row_count_differs")
+        assert shown.document["steps"]
+
+        partly = await preview(rise, dependent, late)
+        assert "not counted: 2, 3." in partly["say_to_user"]
+    async with connected(desk, "--no-reads") as agent:
+        blind = await preview(rise, delete)
+        assert ("untrusted" in blind, "may not read" in blind["say_to_user"]) == (False, True)
+    assert ((await desk.asks("ls")).document["commands"], any_db.sql("SELECT cents FROM member")) == ([], [(100,)])
+
+
+def test_an_agent_is_told_that_only_an_operator_can_renew_its_access():
+    for code in ("expired", "read_not_granted", "decision_closed", "decision_exhausted", "unpublish_not_granted"):
+        assert re.search("an operator must [^.]*`remit up --new-decision`", standard_refusal(code).fix), code
 
 
 async def test_the_agent_is_told_which_trigger_may_change_more(shop, lite):

@@ -67,11 +67,17 @@ class SqlFacts(BaseModel):
     rows: int
 
 
-async def _preview(call: Call[SqlWrite, Database]) -> Preview:
+async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database]) -> tuple[Forecast, Overlay]:
+    """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
     earlier = call.planned.get("written", Overlay())
     overlay = earlier.copy()
     found = await forecast(call.client, call.args.statements, overlay, for_page=True)
     call.planned["written"] = overlay
+    return found, earlier
+
+
+async def _preview(call: Call[SqlWrite, Database]) -> Preview:
+    found, earlier = await _forecast_after_earlier_calls(call)
     async with call.client.reading_markers() as session:
         with_findings = await learned.with_findings(session, found)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
@@ -84,11 +90,11 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
 
 async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
     """Return the page's content for an agent, which is without credentials and the real values of masked columns."""
-    found = await forecast(call.client, call.args.statements, Overlay(), for_page=True)
+    found, earlier = await _forecast_after_earlier_calls(call)
     async with call.client.reading_markers() as session:
         found = await learned.with_findings(session, found)
     effects = [without_credentials(found.dialect, effect) for effect in found.effects]
-    return await describe(call.client, replace(found, unmasked=Unmasked(effects)), Overlay())
+    return await describe(call.client, replace(found, unmasked=Unmasked(effects)), earlier)
 
 
 def _lost_command_warning(lost: Record) -> str:

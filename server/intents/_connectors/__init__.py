@@ -14,7 +14,7 @@ from execution.catalog import Place, ServerTool, ToolServer
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.intents._connectors.arguments import ToolModel
 from server.intents._connectors.clients import ConnectorClients
-from server.intents._connectors.dry_runs import dry_run_read
+from server.intents._connectors.dry_runs import dry_run_reads
 from server.intents._connectors.reads import read_operation
 from server.intents._connectors.writes import WriteTool
 from server.intents.places import validated_places
@@ -42,7 +42,7 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
     tools |= {_read_key(read, connector): _read_tool(name, read, places) for read in connector.reads}
     with catch_user_errors(f"naming the target of {name}"):
         targets = {place: str(connector.target(each.settings)) for place, each in places.items()}
-    reads = [*connector.reads, *(dry_run_read(write) for write in connector.writes if write.dry_run)]
+    reads = [*connector.reads, *dry_run_reads(connector.writes)]
     return ToolServer(
         grant=name,
         systems=(name,),

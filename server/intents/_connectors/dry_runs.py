@@ -3,37 +3,105 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from pydantic import BaseModel, Field
+
 from execution.api._connector import Call, Preview, Read, Write
+from execution.api.model import Rejected
 from execution.api.user_code import call_user_code
-from execution.core._changes import Change
-from execution.core._tools import dry_run_name
+from execution.core._changes import Change, ChangeList
+from execution.core._groups import CALLS_MAX
+from execution.core._tools import PLAN_DRY_RUN, dry_run_name
 from execution.views._change_lists import count_changes
+from server.intents._connectors.arguments import ToolModel
 
 _CHANGES_MAX: Final = 10
 _CHANGE_CHARS_MAX: Final = 4_000
 
 
-def dry_run_read(write: Write) -> Read:
-    """Return the read of a write that has a `dry_run`."""
-    return Read(dry_run_name(write.name), partial(_run, write), summary=write.summary, arguments=write.arguments)
+class _PlannedCall(BaseModel):
+    position: int
+    tool: str
+    arguments: dict[str, Any]
+
+
+class _Plan(BaseModel):
+    calls: list[_PlannedCall] = Field(min_length=1, max_length=CALLS_MAX)
+
+
+def dry_run_reads(writes: Iterable[Write]) -> list[Read]:
+    """Return a read for each write that has a `dry_run`, and one for a plan of them."""
+    usable = {write.name: write for write in writes if write.dry_run}
+    reads = [
+        Read(dry_run_name(name), partial(_run, write), summary=write.summary, arguments=write.arguments)
+        for name, write in usable.items()
+    ]
+    if usable:
+        reads.append(Read(PLAN_DRY_RUN, partial(_run_plan, usable), summary="Preview a plan.", arguments=_Plan))
+    return reads
 
 
 async def _run(write: Write, call: Call[Any, Any]) -> dict[str, Any]:
+    return _findings(await _preview(write, call), _CHANGES_MAX)
+
+
+async def _run_plan(writes: Mapping[str, Write], call: Call[_Plan, Any]) -> dict[str, Any]:
+    """Preview the calls in order. They share `call.planned`, and the room for first changes."""
+    models = {name: ToolModel(write.arguments) for name, write in writes.items()}
+    share = max(_CHANGES_MAX // len(call.args.calls), 1)
+    lists = []
+    found = []
+    for index, planned in enumerate(call.args.calls):
+        with _refusing_call(planned.position):
+            own = replace(call, args=_parse(models, planned))
+            preview = await _preview(writes[planned.tool], own)
+        lists.append(replace(preview.changes, all_changes=()))
+        found.append({"call": planned.position, **_findings(preview, share if index < _CHANGES_MAX else 0)})
+    return {"counts": _counts(lists), "calls": found}
+
+
+def _parse(models: Mapping[str, ToolModel], planned: _PlannedCall) -> Any:
+    try:
+        return models[planned.tool].parse(planned.arguments)
+    except (KeyError, ValueError):
+        raise Rejected("invalid_argument", "It does not fit the worker's version of this tool.") from None
+
+
+@contextmanager
+def _refusing_call(position: int) -> Iterator[None]:
+    try:
+        yield
+    except Rejected as error:
+        raise Rejected(error.code, f"Call {position}: {error.message}") from None
+
+
+async def _preview(write: Write, call: Call[Any, Any]) -> Preview:
     assert write.dry_run is not None
     preview: Preview = await call_user_code(f"the dry run of {write.name}", partial(write.dry_run, call), threads=True)
+    return preview
+
+
+def _counts(lists: Sequence[ChangeList]) -> str:
+    unlisted = dict.fromkeys(each.unlisted for each in lists if each.unlisted)
+    return " ".join([count_changes(lists), *unlisted])
+
+
+def _findings(preview: Preview, changes_max: int) -> dict[str, Any]:
     listed = preview.changes
     cautions = [f"{each.name}: {each.caution}." for each in listed.changes if each.caution]
     losses = [each.irreversible for each in listed.changes]
     warnings = dict.fromkeys(filter(None, [preview.warning, *losses, *cautions[:_CHANGES_MAX]]))
     return {
-        "counts": f"{count_changes([listed])} {listed.unlisted}".rstrip(),
+        "counts": _counts([listed]),
         "summary": list(listed.summary),
         "warnings": list(warnings),
         "notes": list(listed.notes),
-        "first_changes": [_entry(change) for change in listed.changes[:_CHANGES_MAX]],
+        "first_changes": [_entry(change) for change in listed.changes[:changes_max]],
     }
 
 
