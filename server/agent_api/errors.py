@@ -183,6 +183,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "gateway_untrusted": "The Remit server's TLS certificate is not trusted, so nothing was sent. " + _OPERATOR,
         "gateway_elsewhere": "The configured URL redirects or is not a Remit server. Nothing was accepted. Ask the "
         "user to check the URL given to `remit connect`.",
+        "too_large_for_proxy": "The proxy in front of Remit refused a request of this size. Nothing was accepted. "
+        "Send less, or ask the user to have its limit raised (client_max_body_size in nginx).",
         "unavailable": "The server is temporarily unavailable. Retry with the same values, which is safe.",
     }
 )

@@ -406,6 +406,8 @@ def _parse_response(response: httpx2.Response, body: bytes) -> Mapping[str, Any]
         found = json.loads(body)
     except (ValueError, RecursionError):
         found = None
+    if status == 413 and not (isinstance(found, dict) and _gateway_refusal(found)):
+        raise GatewayRefused(standard_refusal("too_large_for_proxy"))
     if isinstance(found, dict) and (status < 500 or _gateway_refusal(found) is not None):
         return found
     if 300 <= status < 500:

@@ -118,6 +118,7 @@ REFUSED: dict[str, tuple[bytes, str]] = {
     "expired": (reply(401, json.dumps(error_body(standard_refusal("expired"))).encode()), "expired"),
     "busy": (reply(503, json.dumps(error_body(standard_refusal("busy"))).encode()), "busy"),
     "moved": (reply(307, b"", "Location: http://127.0.0.1:1/mcp"), "gateway_elsewhere"),
+    "too large for a proxy": (reply(413, b"<html>"), "too_large_for_proxy"),
     "not there": (reply(404, b"<html>"), "gateway_elsewhere"),
     "forbidden by a front": (reply(403, b"{}"), "gateway_elsewhere"),
     "not understood": (reply(400, rpc(error={"code": -32600, "message": "x"})), "gateway_elsewhere"),
