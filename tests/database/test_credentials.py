@@ -2,6 +2,7 @@
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -151,7 +152,7 @@ async def test_rows_that_triggers_change_and_samples_of_large_changes_are_masked
     result = (await writer.run("UPDATE provider SET name = 'Other'")).result
     lite.sql(f"{numbers(20_001)} INSERT INTO options SELECT i + 9, i || '_token', 'HUSH' FROM n")
     large = await writer.propose(("UPDATE options SET option_value = option_value || 'x' WHERE id > 9", 20_001))
-    preview = await SQL_WRITE.dry_run(large.call)
+    preview = await SQL_WRITE.dry_run(replace(large.call, planned={}))
     assert sum(each.count for each in preview.changes.changes) == 20_001
     for told in (result.output, [preview.changes.summary, *((c.before, c.after) for c in preview.changes.changes)]):
         assert MASK in str(told)
