@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from capabilities.issuer import RiskClass
 from execution.core._groups import is_group
-from execution.core._person import agent_with_person, person_of
+from execution.core._person import agent_with_person, person_of, requester_of
 from execution.core._undo import undoes
 from execution.core.command import Command
 from execution.core.events import canonical
@@ -209,6 +209,8 @@ def _describe_items(conn: Connection, group: PendingGroup) -> str:
     if example is None:
         return f"{group.count} object{plural} in {group.site}"
     agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix("operator:")
+    if group.count == 1 and person_of(example) and requester_of(example):  # a larger group can have several
+        agent = f"{agent}, requested by {requester_of(example)}"
     if is_group(example):
         return f"{group.count} plan{plural} for {agent}"
     noun = "undo request" if undoes(example) else "change"

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.integration.team.conftest import in_both, rename, running_team
+from tests.integration.team.test_advice import due_alerts
 from tests.operating.visitor import text
 
 
@@ -26,6 +27,8 @@ async def test_whoever_asks_for_an_undo_can_withdraw_it_but_not_approve_it(team,
     assert "Person ann" in text(await ben.command(status))
     undo = await ask_for_undo(ben, agent, status)
     assert await team.approve("ben", undo) == "own_undo"
+    (alert,) = await due_alerts(team, "questions.open")
+    assert "for ann.codex, requested by ben" in alert.lines[0]
     page = await ben.proposal(undo)
     assert "Undo requested by ben (you) Original change by ann" in text(page)
     assert "You asked for this undo, so someone else must approve it. Ask ann or olivia." in text(page)
