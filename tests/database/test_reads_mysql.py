@@ -15,11 +15,15 @@ from tests.database.test_reads import USERS, endless, query, refusal, schema
 from tests.database.wrapping import rows_as, wrapped
 from tests.database.writing import Writer
 from tests.repo.tree import ROOT
+from tests.services import wait_until
 
 
 def running(my, client):
-    """Return the statements that the reader is running and that nobody has killed."""
-    listed = "SELECT info FROM information_schema.processlist WHERE command = 'Query'"
+    """Return the statements that the reader is running and that nobody has killed.
+
+    The server lists a statement for a moment after its response, so Remit's own KILL is left out.
+    """
+    listed = "SELECT info FROM information_schema.processlist WHERE command = 'Query' AND info NOT LIKE 'KILL %'"
     return [text for (text,) in my.sql(f"{listed} AND user = '{client.settings.reader}'") if text]
 
 
@@ -125,7 +129,7 @@ async def test_a_read_leaves_no_lock_or_variable(my):
 async def test_a_read_that_times_out_is_cancelled_or_is_cut_ends_on_the_server(my):
     hurried = my.connect(read_timeout_s=0.3)
     assert (await refusal(hurried, "SELECT SLEEP(600)")).code == "timeout"
-    assert running(my, hurried) == []
+    wait_until(lambda: running(my, hurried) == [], timeout_s=10)  # the server's own timeout also responds first
     client = my.connect(read_timeout_s=40)
     assert "truncated" in await query(client, endless(my) + "SELECT i FROM n LIMIT 999999999999")
     assert running(my, client) == []
