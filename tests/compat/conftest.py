@@ -18,6 +18,7 @@ RELEASES = {
     "edee107": (*PACKAGES, "remit", "_remit"),
     "13fc39c": (*PACKAGES, "remit", "_remit"),
     "fa0f3e57": (*PACKAGES, "remit", "_remit"),
+    "3df89e54": (*PACKAGES, "remit", "_remit"),
 }
 
 
