@@ -3,16 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange
 from adapters._database.undo.restorer import Restorer
+
+_COLUMN_NUMBERS: Final = """
+SELECT c.oid, attname, attnum
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+WHERE nspname = $1 AND relname = $2 AND attnum > 0 AND NOT attisdropped ORDER BY attnum
+"""
 
 
 class PostgresqlRestorer(Restorer):
     """Defers the constraints that allow it."""
 
     overriding = " OVERRIDING SYSTEM VALUE"
+    prefix = "left(CAST({} AS text), 64)"
+
+    async def column_numbers(self, table: Table) -> tuple[str, dict[str, int]]:
+        rows = (await self.source.session.run(_COLUMN_NUMBERS, [table.schema, table.name])).rows
+        return rows[0][0] if rows else "", {name: int(number) for _, name, number in rows}
 
     async def begin(self) -> None:
         await self.source.session.run("SET CONSTRAINTS ALL DEFERRED")

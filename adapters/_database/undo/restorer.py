@@ -21,16 +21,27 @@ class Restorer(Part):
 
     Attributes:
         overriding: The clause that lets an INSERT give a value to a column that the database numbers.
+        prefix: The expression for the start of a value of any type, as text.
     """
 
     module = "restorer"
     overriding = ""
+    prefix = "substr(hex({}), 1, 128)"
 
     def __init__(self, source: RowSource) -> None:
         self.source = source
 
     async def require_safe(self, cascade: Cascade) -> None:
         """Raise Rejected if the database could not check these changes afterwards, or not roll them back."""
+
+    async def column_numbers(self, table: Table) -> tuple[str, dict[str, int]]:
+        """Return a table's ID and the numbers of its columns, if the database has any that survive a migration."""
+        return "", {}
+
+    async def value_prefixes(self, table: Table, rows_max: int) -> Sequence[Sequence[object]]:
+        """Return the start of every value in the table's first rows."""
+        items = ", ".join(self.prefix.format(quoted(name)) for name in table.columns)
+        return (await self.source.session.run(f"SELECT {items} FROM {table.sql} LIMIT {rows_max}")).rows
 
     @abstractmethod
     async def begin(self) -> None:

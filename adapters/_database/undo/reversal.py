@@ -105,6 +105,7 @@ async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowCha
             if change.after is None:
                 row = change.row
                 added = await source.defaults([each for name, each in table.columns.items() if name not in row])
+                _require_values(table, added)
                 written = tuple(name for name in row if not table.columns[name].is_generated)
                 changes.append(RowChange(table, (object(),), None, {**row, **added}, written))
                 continue
@@ -116,6 +117,18 @@ async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowCha
             else:
                 changes.append(_reversed_update(change, change.before, current[row_id]))
     return changes
+
+
+def _require_values(table: Table, added: Row) -> None:
+    """Refuse to restore rows without a value for a newer column that needs one. A trigger may provide it."""
+    for name, default in added.items():
+        is_filled = any(trigger.may_set(name) for trigger in table.fired_by("insert"))
+        if default is None and table.columns[name].is_required and not is_filled:
+            raise Rejected(
+                CHANGED_SINCE,
+                f"The column {table.label}.{name} was added after this command, and the deleted rows have no value "
+                "for it. Give it a default or let it be null, and ask for the undo again.",
+            )
 
 
 def _reversed_update(saved: RowChange, before: Row, current: Row) -> RowChange:
@@ -138,7 +151,9 @@ async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange])
         if link.child.root not in saved.blocked_by and not (link.key.is_deferred and _is_own_table(saved, link.child)):
             raise _changed(source, parent.table, parent.before or {}, f"gained rows in {link.child.label}")
     for place, change in cascade.changes.items():
-        if place not in own and dependent_digest(change) not in saved.dependents:
+        if place in own:
+            continue
+        if dependent_digest(change, saved.migration.former_names(change.table)) not in saved.dependents:
             name = display.row_name(source.dialect, change.table, change.before or {})
             raise Rejected(CHANGED_SINCE, f"{name} now refers to a row of {change.cause} that this command wrote.")
     return cascade

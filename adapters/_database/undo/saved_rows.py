@@ -12,6 +12,7 @@ from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, RowId, by_table, pick, triggers_of
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.side_effects.model import TableEffect, decode
+from adapters._database.undo.migrations import Migration, migrate, record_layouts
 from remit import Rejected
 
 
@@ -25,6 +26,7 @@ class Saved:
         dependents: Digests of the rows that triggers attached to the inserted rows.
         blocked_by: The tables in which such rows keep an inserted row from being deleted.
         side_effects: What triggers did. None if release 0.4.0 made the write, which did not measure that.
+        migration: What has happened to the columns since. The rows have today's names.
     """
 
     steps: Sequence[Sequence[RowChange]]
@@ -32,13 +34,16 @@ class Saved:
     dependents: frozenset[str]
     blocked_by: frozenset[str]
     side_effects: Sequence[TableEffect] | None
+    migration: Migration
 
 
-def dependent_digest(change: RowChange) -> str:
+def dependent_digest(change: RowChange, former_names: Mapping[str, str]) -> str:
     """Identify a row by its values, apart from those that triggers keep up to date."""
     table = change.table
     stamped = table.stamped(table.triggers)
-    values = [item for item in (change.before or {}).items() if item[0] not in stamped]
+    values = [
+        (former_names.get(name, name), value) for name, value in (change.before or {}).items() if name not in stamped
+    ]
     return hashlib.sha256(ascii((table.root, values)).encode()).hexdigest()
 
 
@@ -47,6 +52,7 @@ async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[
     trimmed = [[_trimmed(change) for change in step if change.alters(change.written)] for step in steps]
     left = await _left(source, trimmed)
     document: dict[str, Any] = {"steps": list(map(_encode, trimmed)), "left": _encode(left)}
+    tables = [change.table for step in trimmed for change in step]
     if any(triggers_of(step) for step in steps):
         inserted = [replace(change, before=change.after, after=None) for change in left if change.before is None]
         try:
@@ -55,9 +61,10 @@ async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[
             raise Rejected(
                 "outcome_differs", "Triggers added too many rows for an undo, so nothing was written."
             ) from None
-        document["dependents"] = [dependent_digest(change) for change in cascade.changes.values() if change.cause]
+        document["dependents"] = [dependent_digest(change, {}) for change in cascade.changes.values() if change.cause]
+        tables += by_table(cascade.changes.values())
         document["blocked_by"] = [link.child.root for link, _ in cascade.blockers]
-    return document
+    return document | {"layouts": await record_layouts(source, tables)}
 
 
 def _trimmed(change: RowChange) -> RowChange:
@@ -118,26 +125,30 @@ def _encode(changes: Iterable[RowChange]) -> list[Any]:
 
 
 async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
-    """Read the result of `save`. Raises Rejected if a table's key or columns have changed since."""
+    """Read the result of `save`. Raises Rejected if a table has another key, or nothing is left to restore."""
+    document, migration = await migrate(source, document)
     steps = [await _decode(source, step) for step in document["steps"]]
+    steps = [[change for change in step if change.written or change.action != "update"] for step in steps]
+    if migration.lost and not any(steps):
+        raise Rejected(CHANGED_SINCE, f"{migration.loss} The command changed nothing else.")
     left = await _decode(source, document["left"])
     dependents = frozenset(document.get("dependents", ()))
     effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
-    return Saved(steps, left, dependents, frozenset(document.get("blocked_by", ())), effects)
+    return Saved(steps, left, dependents, frozenset(document.get("blocked_by", ())), effects, migration)
 
 
 async def _decode(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:
     changes = []
     for schema, name, key, rows in groups:
         table = await source.table((schema, name))
+        _require_usable(table, tuple(key))
         for before, after, written, cause in rows:
-            _require_same_shape(table, tuple(key), {*(before or ()), *(after or ())})
             changes.append(RowChange(table, pick(before or after, key), before, after, tuple(written), cause))
     return changes
 
 
-def _require_same_shape(table: Table, key: tuple[str, ...], columns: set[str]) -> None:
-    if table.key != key or not columns <= table.columns.keys():
-        raise Rejected(CHANGED_SINCE, f"The key or the columns of {table.label} were changed after this command.")
+def _require_usable(table: Table, key: tuple[str, ...]) -> None:
+    if table.key != key:
+        raise Rejected(CHANGED_SINCE, f"The key of {table.label} was changed after this command.")
     if "select" not in table.rights:
         raise Rejected("permission_denied", f"Remit's writer can no longer read {table.label}.")

@@ -50,9 +50,11 @@ async def preview(call: Call[Any, Database]) -> Preview:
     labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
     listed = list_changes([Part(list(each.changes.values())) for each in reversal.cascades], labels, is_proposal=False)
     notes = (*display.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
+    notes += tuple(saved.migration.renamed)
     return Preview(
         replace(listed, is_complete=not triggers, notes=(*notes, *listed.notes)),
-        state=original.key + salt,  # the marker fixes the rows and their values
+        state=original.key + salt + saved.migration.state_suffix,  # the marker fixes the rows and their values
+        warning=saved.migration.warning,
         facts=display.facts(
             {(change.table.label, change.action) for change in changes},
             {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},
@@ -81,6 +83,8 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     """Write the rows without committing, and return the document for the undo's marker."""
     original = _original_marker(source.session, call)
     saved = await _load(source, original)
+    if not saved.migration.is_covered_by(str(call.approved)):
+        raise Rejected(CHANGED_SINCE, "Columns were renamed or dropped after the approval. Ask for the undo again.")
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
     source = replace(source, overlay=Overlay())
@@ -97,7 +101,8 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     if effects:
         document["output"] = {"by_triggers": report.output(source.dialect, effects)}
     if saved.side_effects is None:
-        return document | {"notice": f"Triggers also {report.summary(effects)}." if effects else ""}
+        notice = f"Triggers also {report.summary(effects)}." if effects else ""
+        return document | {"notice": f"{saved.migration.loss} {notice}".strip()}
     await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
     left = await leftovers.compare(source, saved.side_effects, effects)
     await attribution.record(marker, attribution.steps_of(left.causes))
@@ -105,7 +110,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
     if fields := left.wrong_fields(source.dialect):
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-    return document | {"notice": left.notice}
+    return document | {"notice": f"{saved.migration.loss} {left.notice}".strip()}
 
 
 def _with_secret(marker: Marker, call: Call[Any, Database]) -> Marker:
