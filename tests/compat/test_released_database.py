@@ -1,13 +1,19 @@
-"""Database changes of 0.4.0, which also made the logins and the markers, are finished and undone by today's code."""
+"""Database changes of a release, which also made the logins and the markers, are finished and undone by today's code."""
 
 import pytest
 
 from tests.compat.connector_history import undo_all, upgraded, wrapped_home
+from tests.compat.test_released_home import RELEASED
 from tests.database.beds import OWNER_PASSWORD
 from tests.database.conftest import db as db
 from tests.database.conftest import lite as lite
+from tests.database.conftest import my as my
+from tests.database.conftest import mysql_servers as mysql_servers
+from tests.database.conftest import new_mysql_bed as new_mysql_bed
 from tests.database.conftest import pg as pg
 from tests.database.writing import SHOP, arguments, dump
+from tests.e2e.http_world import http_agent, reachable
+from tests.e2e.world import answer
 
 pytestmark = pytest.mark.xdist_group("compat")
 NOTES = """
@@ -22,6 +28,15 @@ POSTGRESQL_TRIGGER = """
 CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.updated_at = now(); RETURN NEW; END';
 CREATE TRIGGER touch BEFORE UPDATE ON note FOR EACH ROW EXECUTE FUNCTION touch();
 """
+MEMBERS = """
+CREATE TABLE member (
+  id integer PRIMARY KEY, email varchar(100), login varbinary(40) UNIQUE, expires timestamp NULL, credit integer);
+CREATE TABLE page (title varbinary(40) PRIMARY KEY, touched timestamp(3) NULL);
+INSERT INTO member VALUES
+  (1, 'ann@real.example', 'ann', '2020-06-30 23:30:00', 0), (2, 'bob@real.example', x'ff00', '2020-12-31 23:30:00', 0),
+  (3, 'eve@real.example', 'Grüße', '2021-07-01 00:30:00', 0), (4, NULL, 'dan', NULL, 0), (5, NULL, '', NULL, 0);
+INSERT INTO page VALUES ('Main_Page', '2020-07-01 12:00:00.125'), ('Old_Page', '2020-01-01 12:00:00');
+"""
 
 
 def rows(db):
@@ -30,7 +45,7 @@ def rows(db):
     return tables, db.sql("SELECT id, body FROM note ORDER BY id")
 
 
-@pytest.mark.parametrize("release", ["fa0f3e57"], indirect=True)
+@pytest.mark.parametrize("release", ["fa0f3e57", "3df89e54"], indirect=True)
 async def test_released_database_changes_finish_and_are_undone(release, db, tmp_path):
     db.sql(SHOP + NOTES + (SQLITE_TRIGGER if db.is_sqlite else POSTGRESQL_TRIGGER))
     original = rows(db)
@@ -54,3 +69,48 @@ async def test_released_database_changes_finish_and_are_undone(release, db, tmp_
         assert (db.sql("SELECT id FROM customer"), db.sql("SELECT id FROM message")) == ([(1,)], [])
         await undo_all(agent, finished)
     assert rows(db) == original
+
+
+async def released_read(old, sql):
+    with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
+        async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
+            return answer(await agent.call("query_shop_sql", arguments={"sql": sql}))
+
+
+@pytest.mark.parametrize("release", ["3df89e54"], indirect=True)
+async def test_released_mysql_changes_masks_and_read_records_keep_working(release, my, tmp_path):
+    my.sql(MEMBERS)
+    original = dump(my)
+    old = wrapped_home(release, tmp_path, "shop", "--database", my.owner_url, "--mask", "member.email")
+    emails = "SELECT email FROM member WHERE id = 1"
+    pseudonyms = (await released_read(old, emails))["untrusted"]["rows"]
+    assert "real.example" not in str(pseudonyms)
+    (record,) = old.remit("reads").document["reads"]
+    changes = {
+        "done update": arguments("UPDATE member SET login = 'anna', expires = '2030-07-01 08:00:00' WHERE id = 1"),
+        "done delete": arguments("DELETE FROM member WHERE id = 2"),
+        "done insert": arguments("INSERT INTO page VALUES ('New_Page', '2024-08-01 10:00:00.5')"),
+        "undoing": arguments("DELETE FROM page WHERE title = 'Old_Page'"),
+        "waiting delete": arguments("DELETE FROM member WHERE expires = '2021-07-01 00:30:00'"),
+        "waiting update": arguments("UPDATE member SET login = x'fe', expires = '2031-01-15 08:00:00' WHERE id = 4"),
+        "waiting binary key": arguments("UPDATE page SET touched = '2025-07-01 09:00:00' WHERE title = 'Main_Page'"),
+        "waiting mask": arguments("UPDATE member SET email = 'new@real.example', credit = 1 WHERE id = 5"),
+    }
+    calls = {name: ("shop_sql", change) for name, change in changes.items()}
+
+    async with upgraded(old, calls) as (agent, finished):
+        assert my.sql("SELECT id, email, login, CAST(expires AS char) FROM member ORDER BY id") == [
+            (1, "ann@real.example", b"anna", "2030-07-01 08:00:00"),
+            (4, None, b"\xfe", "2031-01-15 08:00:00"),
+            (5, "new@real.example", b"", None),
+        ]
+        assert my.sql("SELECT title, CAST(touched AS char) FROM page ORDER BY title") == [
+            (b"Main_Page", "2025-07-01 09:00:00.000"),
+            (b"New_Page", "2024-08-01 10:00:00.500"),
+            (b"Old_Page", "2020-01-01 12:00:00.000"),
+        ]
+        (kept,) = (await agent.desk.asks("reads", "--search", emails)).document["reads"]
+        assert record.items() <= kept.items()
+        assert (await agent.read("shop_sql", sql=emails))["untrusted"]["rows"] == pseudonyms
+        await undo_all(agent, finished)
+    assert dump(my) == original
