@@ -254,8 +254,7 @@ async def test_cycles_deferred_keys_and_shifted_unique_values_are_restored(db):
     assert len((await writer.round_trip("DELETE FROM a")).changes) == 2
     await writer.round_trip("INSERT INTO c VALUES (1, 5)", "INSERT INTO a VALUES (5, NULL)")
     await writer.round_trip(("UPDATE step SET place = place - 1", 3))
-    orphan = await writer.propose("INSERT INTO c VALUES (1, 6)")
-    assert (await writer.refused(orphan.apply())).code == "constraint_violated"
+    assert (await writer.refused(writer.propose("INSERT INTO c VALUES (1, 6)"))).code == "constraint_violated"
 
 
 @on_all_databases

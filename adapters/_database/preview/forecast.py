@@ -11,6 +11,7 @@ from typing import Final, Protocol
 from adapters._database.connection.client import Database
 from adapters._database.preview.announcements import announce
 from adapters._database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
+from adapters._database.preview.deferred_keys import judge_deferred_keys
 from adapters._database.preview.masked_values import Unmasked, unmask
 from adapters._database.preview.prediction import Effect, Mode, counted, predict
 from adapters._database.preview.reversibility import obstacles, suspected_deletions
@@ -119,6 +120,8 @@ async def forecast(
                     require_no_blockers(source, effect.cascade)
                     await require_valid_rows(source, effect.changes)
                 effects.append(effect)
+        listed = [change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes]
+        effects[-1].warnings += await judge_deferred_keys(source, listed)
     return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier))
 
 

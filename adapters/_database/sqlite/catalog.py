@@ -121,7 +121,7 @@ class SqliteCatalog(Catalog):
     async def _foreign_keys(self, session: Session, table: str) -> list[ForeignKey]:
         found = []
         rows = (await session.run(_FOREIGN_KEYS, [table])).rows
-        for (child, _, parent, on_delete, on_update), group in groupby(rows, lambda row: row[:5]):
+        for (child, number, parent, on_delete, on_update), group in groupby(rows, lambda row: row[:5]):
             pairs = [row[5:] for row in group]
             columns = tuple(pair[0] for pair in pairs)
             found.append(
@@ -133,8 +133,7 @@ class SqliteCatalog(Catalog):
                     cleared=columns,
                     on_delete=on_delete.lower(),
                     on_update=on_update.lower(),
-                    # No pragma says which key is deferred. If it is another one, the write reports the violation.
-                    is_deferred=re.search(r"initially\s+deferred", self._known[fold(child)][3], re.I) is not None,
+                    is_deferred=number in _deferred_keys(self._known[fold(child)][3]),
                 )
             )
         return found
@@ -161,6 +160,19 @@ def _checks(definition: str) -> tuple[Check, ...]:
             condition = _bracketed(text[index + 1 :])
             checks.append(Check(name, str(condition), is_testable=collated.isdisjoint(condition.names)))
     return tuple(checks)
+
+
+def _deferred_keys(definition: str) -> set[int]:
+    """Return the IDs of a table's deferred foreign keys, which no pragma tells. The last declared key has ID 0."""
+    text = tokens_of(definition, "sqlite")
+    are_deferred: list[bool] = []
+    for index in range(len(text)):
+        if text.at(index) == "references":
+            are_deferred.append(False)
+        elif text.at(index) == "deferrable" and are_deferred:
+            mode = (text.at(index + 1), text.at(index + 2))
+            are_deferred[-1] = text.at(index - 1) != "not" and mode == ("initially", "deferred")
+    return {number for number, is_deferred in enumerate(reversed(are_deferred)) if is_deferred}
 
 
 def _expression_index(name: str, definition: str) -> ExpressionIndex:
