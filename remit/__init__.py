@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from adapters.transport.network import NetworkSettings, Proxy
     from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
     from execution.api._compare import compare
-    from execution.api._connector import Call, Connector, Done, Fact, Preview, Read, Undo, Write
+    from execution.api._connector import Call, Connector, Done, Fact, Incomplete, Preview, Read, Undo, Write
     from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
     from execution.api.model import (
         Check,
@@ -90,6 +90,7 @@ __all__ = [
     "Foreign",
     "HttpSystem",
     "InProgress",
+    "Incomplete",
     "Intent",
     "Landed",
     "Lost",

@@ -26,7 +26,7 @@ from adapters._kubernetes.handover_requests import as_single_request, hand_over
 from adapters._kubernetes.managed_fields import entries_of
 from adapters._kubernetes.omitted_fields import staying_fields
 from adapters._kubernetes.startups import startup_of
-from remit import Preview, Rejected, Result, Unavailable
+from remit import Incomplete, Preview, Rejected, Result, Unavailable
 
 POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
@@ -39,7 +39,7 @@ _NOT_HANDED_OVER: Final = (
 
 @dataclass(frozen=True)
 class Operation:
-    """The four functions of a write or an undo. `draft` may raise Stale, and `changed` is the code for a mismatch."""
+    """The functions of a write or an undo. `draft` may raise Stale, and `changed` is the code for a mismatch."""
 
     draft: Callable[[KubeCall], Awaitable[Draft]]
     changed: str = "current_value_changed"
@@ -47,7 +47,7 @@ class Operation:
     def functions(self) -> dict[str, Any]:
         """Return the options of `Write` or `Undo`. By default, the API server ends a request after 60 seconds."""
         functions = {"preview": self.preview, "save": self.save, "apply": self.apply, "lookup": self.lookup}
-        return functions | {"timeout_s": 120.0, "max_run_s": 60.0}
+        return functions | {"complete": complete_handover, "timeout_s": 120.0, "max_run_s": 60.0}
 
     async def preview(self, call: KubeCall) -> Preview:
         draft = await self._fresh_draft(call)
@@ -79,17 +79,17 @@ class Operation:
         return saved | {"before": draft.old, "after": draft.new, "owners": entries_of(draft.before)}
 
     async def apply(self, call: KubeCall) -> Result:
-        if call.is_resend and saved_handover(call.saved) and (result := await _complete(call)):
+        if call.is_resend and saved_handover(call.saved) and (result := await _earlier_result(call)):
             return result
         try:
             return await self._send(call)
         except Rejected:
             # An earlier attempt may have landed after the lookup, and be the very change that stops this one.
-            if call.is_resend and (result := await _complete(call)):
+            if call.is_resend and (result := await _earlier_result(call)):
                 return result
             raise
 
-    async def lookup(self, call: KubeCall) -> Result | None:
+    async def lookup(self, call: KubeCall) -> Result | Incomplete | None:
         address, live = await _read_target(call)
         if not has_landed(call, address, live):
             return None
@@ -97,7 +97,7 @@ class Operation:
         handover = saved_handover(call.saved)
         if live is None or handover is None or handover.is_complete(live):
             return result
-        return replace(result, data={**result.data, "unfinished": _NOT_HANDED_OVER})
+        return Incomplete(result, _NOT_HANDED_OVER)
 
     async def _send(self, call: KubeCall) -> Result:
         for _ in range(TRIES_MAX):
@@ -148,7 +148,15 @@ async def _read_target(call: KubeCall) -> tuple[Address, Object | None]:
     return address, await call.client.read(address.path)
 
 
-async def _complete(call: KubeCall) -> Result | None:
+async def complete_handover(call: KubeCall) -> None:
+    """Correct managedFields after a stored write. Fields that someone has changed since are no longer Remit's."""
+    address, live = await _read_target(call)
+    handover = saved_handover(call.saved)
+    if handover is not None and live is not None and call.saved["uid"] in (None, live["metadata"]["uid"]):
+        await hand_over(call.client, address, handover, live)
+
+
+async def _earlier_result(call: KubeCall) -> Result | None:
     """Make the handover of a write that an earlier attempt has stored. Returns None if no attempt has."""
     address, live = await _read_target(call)
     if not has_landed(call, address, live):
@@ -164,7 +172,8 @@ async def _handed_over(call: KubeCall, address: Address, handover: Handover | No
         stored = await hand_over(call.client, address, handover, stored)
     except Rejected as refused:
         result = result_of(call, address, stored)
-        return replace(result, data={**result.data, "unfinished": f"{_NOT_HANDED_OVER} {refused.message[:500]}"})
+        data = {**result.data, "unfinished": f"{_NOT_HANDED_OVER} {refused.message[:500]}"}
+        return replace(result, data=data, notice=_NOT_HANDED_OVER)
     return result_of(call, address, stored)
 
 

@@ -63,6 +63,11 @@ class Handover:
             owned[writers[0]] = {UNUSED_FIELD}
         return [with_paths(entries[owner], paths) for owner, paths in owned.items() if paths]
 
+    def paths_in(self, stored: Object) -> set[Path]:
+        """Return the fields that the writer holds."""
+        owned = owned_paths(entries_of(stored))
+        return {path for owner in owned if owner[:2] == (self.manager, self.operation) for path in owned[owner]}
+
     def is_complete(self, stored: Object) -> bool:
         return owned_paths(self.entries_for(stored)) == owned_paths(entries_of(stored))
 

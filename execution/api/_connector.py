@@ -91,6 +91,19 @@ class Preview:
     former_state: Any = None
 
 
+@dataclass(frozen=True)
+class Incomplete:
+    """What a `lookup` returns if the write took effect, but a request that must follow it is missing.
+
+    Args:
+        result: The write's result.
+        missing: A sentence for the status, in case `complete` does not succeed. It must not quote the system's content.
+    """
+
+    result: Result
+    missing: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class ConditionalWrite:
     """The options that a write and its undo share. `Undo` documents them."""
@@ -102,6 +115,7 @@ class ConditionalWrite:
     readiness: _Function | None = None
     timeout_s: float = 60.0
     max_run_s: float | None = None
+    complete: _Function | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,8 +132,11 @@ class Undo(ConditionalWrite):
             Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown. If the system
             stored other values than the approved ones, name their fields in the result's data as `stored_differently`.
         lookup: Runs after an unknown outcome. Returns the `Result` if the write took effect, and None if it can be sent
-            again. Raises `Conflict` if only a person can tell. If the write took effect but a follow-up request is
-            missing, describe that in the result's data as `unfinished`. `apply` then runs again, with `is_resend`.
+            again. Raises `Conflict` if only a person can tell. Returns `Incomplete` if the write took effect, but a
+            request that must follow it is missing.
+        complete: Sends that request, and returns nothing. It runs even after the approval has expired or the agent was
+            revoked, so it must not create an object or change an approved value. It may run more than once, and must do
+            nothing if the object is gone. The write's `Result` is `call.results[call.step]`.
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
             is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
         readiness: Returns a `Readiness`, and must not write. Workers run it from time to time for a day after the

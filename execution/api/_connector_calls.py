@@ -17,7 +17,8 @@ from weakref import WeakKeyDictionary
 from pydantic import BaseModel
 
 from execution.api._change_results import show_changes
-from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Preview, Write
+from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Incomplete, Preview, Write
+from execution.api._partial_writes import as_completed, partial_receipt, run_completion
 from execution.api._restored_calls import has_only_placeholders
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
@@ -39,7 +40,7 @@ from execution.core._check_fields import (
     WARNING_FIELD,
 )
 from execution.core._projection import Projection, active_projection
-from execution.core._read_back import DIFFERS, READ_BACK, UNCHANGED
+from execution.core._read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._readiness import WAIT_MAX_S
 from execution.core._readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
@@ -69,9 +70,6 @@ INVALID: Final = "preview_invalid"
 _LOG: Final = logging.getLogger("remit.intents")
 _SAVED: Final = "saved"
 _STORED_DIFFERENTLY: Final = "stored_differently"
-_UNFINISHED: Final = "unfinished"
-_PARTIAL: Final = "remit_partial"
-"""Marks the receipt from a lookup that found the write unfinished."""
 _NO_EFFECT: Final = canonical(asdict(UndoOutlook(kind="stays", note="It changes nothing.")))
 _PLANNED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str], dict[str, Any]]]()
 _Finding = tuple[CheckFinding, ...] | Receipt | CannotTell
@@ -145,11 +143,12 @@ class ConnectorBinding(BoundIntent):
 
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         observe = partial(self._recover, name, operation)
+        complete = partial(self._prepare_completion, name, operation)
         return replace(
             action,
             observe=observe,
             verify=_accept,
-            complete=partial(self._prepare_completion, name, operation),
+            complete=None if self.operation.complete is None else complete,
             read_state=_no_readings,
             looks_first=False,
             rechecked=False,
@@ -244,8 +243,10 @@ class ConnectorBinding(BoundIntent):
     async def _prepare_completion(
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
     ) -> Prepared:
-        """Run `apply` again for a write that its lookup has found unfinished."""
-        return await self.prepare(name, operation, (), ports, _as_resend(context))
+        """The fence asks for no approval of this request, so it runs only the connector's `complete`."""
+        assert self.operation.complete is not None
+        completion = replace(operation, action=partial(run_completion, self.operation.complete, self._call_user_code))
+        return await super().prepare(name, completion, (), ports, _as_resend(context))
 
     async def _require_approved_state(self, ports: Ports, context: StepContext) -> None:
         check = self.intent.checks[0]
@@ -262,7 +263,8 @@ class ConnectorBinding(BoundIntent):
     ) -> Prepared:
         assert isinstance(ctx, Call)
         saved = None
-        if self.operation.save is not None and ctx.saved is None:
+        is_write = operation.action is self.operation.apply
+        if is_write and self.operation.save is not None and ctx.saved is None:
             saved = await self._save(ctx)
             ctx = replace(ctx, saved=saved.value)
         request = WrappedRequest(await super()._prepare_request(operation, ctx, context, ports))
@@ -283,12 +285,15 @@ class ConnectorBinding(BoundIntent):
         return saved
 
     async def _call_user_code(self, kind: str, function: Function, ctx: AnyContext) -> Any:
-        """Keep a status from saying "verified" of a write that changed nothing or was stored differently."""
         value = await super()._call_user_code(kind, function, ctx)
-        if not isinstance(value, Result):
-            return value
-        if kind == "lookup" and value.data.get(_UNFINISHED):
-            return Present(receipt=replace(value, data={**value.data, _PARTIAL: True}).receipt(), mendable=True)
+        if kind == "lookup" and isinstance(value, Incomplete):
+            with catch_user_errors(f"the lookup of {self.intent.name}"):
+                receipt = partial_receipt(self._with_read_back(value.result, ctx), value.missing)
+            return Present(receipt=receipt, mendable=True)
+        return self._with_read_back(value, ctx) if isinstance(value, Result) else value
+
+    def _with_read_back(self, value: Result, ctx: AnyContext) -> Result:
+        """Keep a status from saying "verified" of a write that changed nothing or was stored differently."""
         check = ctx.results.get(self.intent.checks[0].name)
         if value.data.get(_STORED_DIFFERENTLY):
             return replace(value, data={**value.data, READ_BACK: DIFFERS})
@@ -301,7 +306,7 @@ class ConnectorBinding(BoundIntent):
     ) -> LookupResult:
         """Only a write without a response is looked up. A later change of its objects is no drift."""
         known = context.receipts.get(name.upper())
-        if known is not None and _PARTIAL in known.data:
+        if known is not None and PARTIAL in known.data:
             return await self._look_up_partial(name, operation, ports, context, known)
         if known is not None:
             return Present(
@@ -321,11 +326,14 @@ class ConnectorBinding(BoundIntent):
     async def _look_up_partial(
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext, known: Receipt
     ) -> LookupResult:
-        """The write is known to have landed, so a later change of its objects only ends the attempts to complete it."""
+        """The write is known to have landed. After a later change of its objects, `complete` decides what is left."""
         found = await self.lookup(name, operation, ports, _as_resend(context))
-        if isinstance(found, Absent | Foreign):
-            return Present(receipt=seal_receipt(known, context.params) if SEALED in context.params else known)
-        return found
+        if not isinstance(found, Present | Absent | Foreign):
+            return found
+        is_complete = isinstance(found, Present) and not found.mendable
+        receipt = as_completed(Result.of(known)).receipt() if is_complete else known
+        sealed = seal_receipt(receipt, context.params) if SEALED in context.params else receipt
+        return Present(receipt=sealed, mendable=not is_complete)
 
     async def _compare_after_restore(self, found: Absent | Foreign, ports: Ports, context: StepContext) -> LookupResult:
         """A write counts as not run only if its lookup finds nothing and its objects are still as previewed."""

@@ -15,6 +15,10 @@ NOT_STORED: Final = "remit_not_stored"
 """The approved values that the system does not have, as text."""
 NOTICE: Final = "remit_notice"
 """Sentences that the write's own code adds to the command's status."""
+PARTIAL: Final = "remit_partial"
+"""Marks the result of a write that took effect without a request that must follow it."""
+UNFINISHED: Final = "unfinished"
+"""In such a result, a sentence that says what is missing."""
 _FIELDS: Final = (READ_BACK, STORED, NOT_STORED)
 
 

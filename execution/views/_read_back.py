@@ -8,7 +8,7 @@ from typing import Any
 
 from execution.core._attachments import full_receipt
 from execution.core._check_fields import WARNING_FIELD
-from execution.core._read_back import DIFFERS, NOT_STORED, NOTICE, READ_BACK, STORED
+from execution.core._read_back import DIFFERS, NOT_STORED, NOTICE, PARTIAL, READ_BACK, STORED, UNFINISHED
 from execution.core._refusals import REFUSALS
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
@@ -45,7 +45,14 @@ def with_notices(view: CommandView, saga: SagaState) -> CommandView:
 
 def notices_of(saga: SagaState) -> list[str]:
     """Return what the steps have said about their outcome."""
-    return [str(data[NOTICE]) for data in _step_fields(saga) if NOTICE in data]
+    return [notice for data in _step_fields(saga) for notice in _notices(data)]
+
+
+def _notices(data: Mapping[str, Any]) -> Iterator[str]:
+    if NOTICE in data:
+        yield str(data[NOTICE])
+    if PARTIAL in data and UNFINISHED in data:
+        yield str(data[UNFINISHED])
 
 
 def _describe(found: Mapping[str, Any]) -> str:

@@ -140,6 +140,7 @@ async def test_a_refused_handover_is_reported_with_the_stored_write(tools, shop)
     tools.client.http.request = without_permission
     result = await TOOLS["patch"].apply(call)
     assert ("remit doctor" in result.data["unfinished"], shop.data()) == (True, {"a": "2", "new": "2"})
+    assert "remit doctor" in result.notice
 
 
 async def test_doctor_repairs_what_an_earlier_release_left(shop, cluster, limited_token, tmp_path):
