@@ -11,6 +11,7 @@ from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.world import IntentWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
+from server.intents._handover_world import HandoverWorld
 from server.intents.provisioning.world import ProvisioningWorld
 
 WORLDS: Final[tuple[type[IntentWorld], ...]] = (
@@ -22,4 +23,5 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     FileWorld,
     RestoreWorld,
     RetryWorld,
+    HandoverWorld,
 )

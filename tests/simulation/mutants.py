@@ -13,6 +13,7 @@ from adapters._database import markers
 from adapters._database.write import repeats
 from execution.admin import operations
 from execution.admission import _insertion, intake
+from execution.api._connector_calls import ConnectorBinding
 from execution.core import apply as core_apply
 from execution.core import command, compensation, decide, progress, quiescence, recheck
 from execution.core import unit_of_work as drafts
@@ -66,6 +67,7 @@ from execution.store.errors import LocksHeld
 from execution.store.registry import load_saga, locks_of, newest_generation
 from execution.views.status import build_status
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
+from server.intents._handover_world import HandoverWorld
 
 Patch = pytest.MonkeyPatch
 SEEDS_MAX: Final = 2_000
@@ -703,6 +705,15 @@ def repeats_an_update_on_other_rows(patch: Patch) -> None:
     patch.setattr(repeats, "digest", lambda forecast: "the same")
 
 
+def completes_with_the_whole_write(patch: Patch) -> None:
+    """The request that needs no approval is the write itself."""
+
+    async def prepare(binding: Any, name: str, operation: Any, ports: Any, context: Any) -> Any:
+        return await binding.prepare(name, operation, (), ports, replace(context, unproven=1))
+
+    patch.setattr(ConnectorBinding, "_prepare_completion", prepare)
+
+
 def continues_after_a_reversed_call(patch: Patch) -> None:
     """A restored plan continues although a call that the journal lists as done was reversed."""
 
@@ -847,6 +858,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "credulous": _of(trusts_any_marker, Invariant.SUCCESS_IS_TRUE, world=RestoreWorld, first=2),
     "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
     "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
+    "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=52),
     "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
     "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=315),
 }

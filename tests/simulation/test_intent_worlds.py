@@ -188,6 +188,12 @@ def test_the_database_connector_tells_the_truth_and_repeats_nothing(world, law):
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+def test_a_kubernetes_write_is_completed_without_being_repeated():
+    report = run_all_schedules(40, world="kubernetes-handovers", intents=WORLDS)
+    assert report.failed == []
+    assert min(report.kills, report.checked[Invariant.STOPS_HOLD], report.checked[Invariant.STATUS_IS_TRUE]) > 0
+
+
 def test_the_database_simulation_is_deterministic_for_a_seed():
     first, second = (RestoreWorld.schedule(SimulationDatabase(), 7).run() for _ in range(2))
     assert first == second
