@@ -13,9 +13,11 @@ from adapters._database.preview.announcements import announce
 from adapters._database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
 from adapters._database.preview.deferred_keys import judge_deferred_keys
 from adapters._database.preview.masked_values import Unmasked, unmask
+from adapters._database.preview.overwritten_columns import overwrite_notes
 from adapters._database.preview.prediction import Effect, Mode, counted, predict
 from adapters._database.preview.reversibility import obstacles, suspected_deletions
 from adapters._database.preview.screening import screen
+from adapters._database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, list_changes
@@ -52,6 +54,7 @@ class Forecast:
     effects: Sequence[Effect]
     obstacles: Sequence[dict[Table, str]]
     unmasked: Unmasked
+    undo: UndoTriggers
 
     @property
     def is_reversible(self) -> bool:
@@ -64,8 +67,21 @@ class Forecast:
         return {trigger: table for effect in self.effects for trigger, table in effect.triggers.items()}
 
     @property
-    def state(self) -> str:
+    def trial_triggers(self) -> dict[Trigger, Table]:
+        """The further triggers that run if the write tests its undo."""
+        own = self.triggers
+        found = {trigger: table for trigger, table in self.undo.triggers.items() if trigger not in own}
+        return {} if self.undo.hazard else found
+
+    @property
+    def signed_state(self) -> str:
         """A digest of everything that the approval covers."""
+        triggers = sorted((table.root, each.name, each.code) for each, table in self.trial_triggers.items())
+        return hashlib.sha256((self.state + ascii(triggers)).encode()).hexdigest() if triggers else self.state
+
+    @property
+    def state(self) -> str:
+        """A digest of the write without its undo's triggers. Approvals of releases up to 0.5.0 cover only this."""
         effects = [
             (each.mode, each.table.root, each.rows, each.digest, list(each.counts.values()), _reached_tables(each))
             for each in self.effects
@@ -122,7 +138,9 @@ async def forecast(
                 effects.append(effect)
         listed = [change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes]
         effects[-1].warnings += await judge_deferred_keys(source, listed)
-    return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier))
+        undo = UndoTriggers() if any(found) else await predicted_undo_triggers(source, effects)
+    found = [known or untestable(effect, undo) for effect, known in zip(effects, found, strict=True)]
+    return Forecast(catalog, source.dialect, effects, found, await unmask(database, catalog, effects, earlier), undo)
 
 
 async def describe(database: Database, found: Forecast, earlier: Overlay) -> Preview:
@@ -144,6 +162,7 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         ]
     if suspected := [note for effect in found.effects for note in suspected_deletions(effect)]:
         notes += [*suspected, _DELETIONS_ARE_CHECKED] if found.is_reversible else suspected
+    notes += _undo_notes(found)
     is_complete = not found.triggers and all(
         effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
         for effect in found.effects
@@ -156,6 +175,19 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         warning=" ".join(dict.fromkeys(warnings)),
         is_provisional=not earlier.is_exact,
     )
+
+
+def _undo_notes(found: Forecast) -> list[str]:
+    if not found.is_reversible:
+        return []
+    deleted = (change.table for effect in found.effects for change in effect.changes if change.after is None)
+    notes = list(overwrite_notes(found.dialect, deleted))
+    if names := "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in found.trial_triggers.items()):
+        notes.append(
+            f"An undo can also run these: {names}. If triggers delete rows or add some that could block the undo, "
+            "Remit runs it on trial and rolls it back before it commits this change."
+        )
+    return notes
 
 
 def _unlisted_triggers(found: Forecast) -> str:

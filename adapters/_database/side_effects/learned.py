@@ -11,20 +11,35 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.markers import Marker
 from adapters._database.preview.forecast import Forecast
+from adapters._database.preview.prediction import Effect, SetDigest
 from adapters._database.rows.changes import by_table
 
 _PREFIX: Final = "learned:"
 
 
 def _key(found: Forecast) -> str:
-    """Calls share a key if they fire the same triggers with the same assignments, whichever rows they match."""
+    """Calls share a key if they fire the same triggers with the same assignments, for the same rows."""
     statements = {
-        (effect.table.root, effect.action, *(f"{each.column}={each.value}" for each in statement.assignments))
+        (
+            effect.table.root,
+            effect.action,
+            _rows(effect),
+            *(f"{each.column}={each.value}" for each in statement.assignments),
+        )
         for effect in found.effects
         for statement in [effect.screened.statement]
     }
     triggers = {(table.root, each.name, each.code, each.called_code) for each, table in found.triggers.items()}
     return _PREFIX + hashlib.sha256(ascii((sorted(statements), sorted(triggers))).encode()).hexdigest()[:32]
+
+
+def _rows(effect: Effect) -> int:
+    """Return a digest of a statement's own rows. A new row is identified by its known values."""
+    digest = SetDigest()
+    for change in (each for each in effect.changes if not each.cause):
+        values = change.id if change.before else change.row.values()
+        digest.add(tuple(value for value in values if isinstance(value, str)))
+    return digest.value
 
 
 async def remember(database: Database, found: Forecast, finding: str) -> None:
@@ -35,11 +50,11 @@ async def remember(database: Database, found: Forecast, finding: str) -> None:
 
 
 async def with_findings(session: Session, found: Forecast) -> Forecast:
-    """Return the forecast as one that cannot be undone, if a call like it was rolled back in the last 31 days."""
+    """Return the forecast as one that cannot be undone, if the same change was rolled back in the last 31 days."""
     stored = await Marker(session, _key(found)).payload() if found.triggers else None
     if stored is None:
         return found
-    reason = f"When Remit tried a change like this, {json.loads(stored)}."
+    reason = f"When Remit tried this change, {json.loads(stored)}."
     obstacles = [
         dict.fromkeys([effect.table, *by_table(effect.changes)], reason) | known
         for effect, known in zip(found.effects, found.obstacles, strict=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
@@ -11,7 +11,7 @@ from typing import Final
 
 from adapters._database.preview.prediction import counted
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, Value, by_table, pick
+from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, RowId, Value, by_table, pick
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
@@ -59,9 +59,25 @@ class Leftovers:
             sentences.append(f"Triggers may have left changes in {joined(self.uncounted)} that Remit could not count.")
         return " ".join(sentences)
 
-    def wrong_fields(self, dialect: Dialect) -> list[str]:
-        """Return the differences other than timestamps, version numbers and added rows, which any edit leaves."""
+    def unrestored_fields(self, own_changes: Sequence[RowChange]) -> list[str]:
+        """Return the columns that the undo has written itself, and that lack their earlier values all the same."""
+        written: defaultdict[tuple[str, RowId], set[str]] = defaultdict(set)
+        for table, changes in by_table(each for each in own_changes if each.after).items():
+            stamps = table.stamped(table.triggers)
+            for change in changes:
+                names = (name for name in change.written if change.before is None or name not in stamps)
+                written[table.root, pick(change.row, table.key)].update(names)
+        found = {
+            f"{change.table.label}.{name}"
+            for change in self.rows
+            for name in written[change.table.root, change.id].intersection(change.written)
+        }
+        return sorted(found)
+
+    def wrong_fields(self, dialect: Dialect, own_changes: Sequence[RowChange]) -> list[str]:
+        """Return those, and the other differences except timestamps, version numbers and added rows."""
         names = [label for label, count in self.growth.items() if count < 0]
+        names += self.unrestored_fields(own_changes)
         for change in self.rows:
             table = change.table
             versions = table.stamped(table.triggers)

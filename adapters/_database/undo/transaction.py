@@ -10,10 +10,12 @@ from adapters._database.connection.session import Session
 from adapters._database.markers import Marker, Record, claimed
 from adapters._database.preview.forecast import timeout_s
 from adapters._database.preview.masked_values import page_salt
+from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
+from adapters._database.preview.undo_triggers import undo_triggers
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, list_changes
 from adapters._database.rows import display
-from adapters._database.rows.changes import CHANGED_SINCE, Overlay, triggers_of
+from adapters._database.rows.changes import CHANGED_SINCE, Overlay
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.side_effects import attribution, leftovers, report
@@ -42,14 +44,16 @@ async def preview(call: Call[Any, Database]) -> Preview:
         saved = await _load(source, original)
         reversal = await plan_reversal(source, saved, Attribution(original, planned_steps))
         salt = await page_salt(session, reversal.changes)
+        triggers = (await undo_triggers(source, reversal.changes)).triggers
     effects = saved.side_effects or ()
     call.planned["undone"] = overlay
     call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
     changes = reversal.changes
-    triggers = triggers_of(changes)
     labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
-    listed = list_changes([Part(list(each.changes.values())) for each in reversal.cascades], labels, is_proposal=False)
+    parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
+    listed = list_changes(parts, labels, is_proposal=False)
     notes = (*display.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
+    notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
     notes += tuple(saved.migration.renamed)
     return Preview(
         replace(listed, is_complete=not triggers, notes=(*notes, *listed.notes)),
@@ -101,6 +105,8 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     if effects:
         document["output"] = {"by_triggers": report.output(source.dialect, effects)}
     if saved.side_effects is None:
+        if fields := (await leftovers.compare(source, (), effects)).unrestored_fields(reversal.own_changes):
+            document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
         notice = f"Triggers also {report.summary(effects)}." if effects else ""
         return document | {"notice": f"{saved.migration.loss} {notice}".strip()}
     await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
@@ -108,7 +114,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     await attribution.record(marker, attribution.steps_of(left.causes))
     if left.rows:
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
-    if fields := left.wrong_fields(source.dialect):
+    if fields := left.wrong_fields(source.dialect, reversal.own_changes):
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
     return document | {"notice": f"{saved.migration.loss} {left.notice}".strip()}
 
