@@ -55,7 +55,7 @@ async def get(call: KubeCall) -> Object:
     stored["metadata"].pop("managedFields", None)
     (stored["metadata"].get("annotations") or {}).pop(LAST_APPLIED, None)
     result: Object = {"object": without_values(stored) if kind.is_secret else stored}
-    if kind.label == "Deployment" and (history := await revision_history(call.client, address, stored)):
+    if history := await revision_history(call.client, address, stored):
         result["revisions"] = history
     result = await _masked(call, result)
     if _size(result) > RESULT_BYTES_MAX:

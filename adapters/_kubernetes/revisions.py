@@ -1,4 +1,4 @@
-"""The earlier revisions of a Deployment, which its ReplicaSets keep."""
+"""The earlier revisions of a workload, which its ReplicaSets or ControllerRevisions keep."""
 
 from __future__ import annotations
 
@@ -13,6 +13,11 @@ from remit import Rejected
 
 LISTED_MAX: Final = 10
 _NUMBER: Final = "deployment.kubernetes.io/revision"
+_KEPT_IN: Final = {
+    "Deployment": "replicasets",
+    "DaemonSet": "controllerrevisions",
+    "StatefulSet": "controllerrevisions",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,22 +27,29 @@ class Revision:
     cause: str
 
 
-async def revision_to_restore(api: Api, address: Address, deployment: Object, wanted: int | str) -> Revision:
+async def revision_to_restore(api: Api, address: Address, workload: Object, wanted: int | str) -> Revision:
     """Return a revision by its number. The previous one is the latest whose pod template is not the current one."""
-    if address.kind.label != "Deployment":
-        raise Rejected("unsupported_kind", f"to_revision works for a Deployment, but not for a {address.kind.label}.")
-    revisions = _revisions(deployment, await api.read(*_replica_sets(address, deployment)))
+    if address.kind.label not in _KEPT_IN:
+        message = (
+            f"to_revision works for a Deployment, DaemonSet or StatefulSet, but not for a {address.kind.label}. "
+            "Undo the command that changed it, or patch the earlier values back."
+        )
+        raise Rejected("unsupported_kind", message)
+    current = _as_written(workload["spec"]["template"])
+    revisions = _revisions(workload, await api.read(*_listing(address, workload)))
     for each in revisions:
-        if each.number == wanted or (wanted == "previous" and each.template != deployment["spec"]["template"]):
+        if each.number == wanted or (wanted == "previous" and each.template != current):
             return each
     numbers = ", ".join(str(each.number) for each in revisions) or "none"
     missing = "previous revision" if wanted == "previous" else f"revision {wanted}"
     raise Rejected("no_revision", f"{address} has no {missing}. The cluster keeps these: {numbers}.")
 
 
-async def revision_history(api: Api, address: Address, deployment: Object) -> list[Object]:
-    """Describe the latest revisions for an agent. The list is empty if the account may not list ReplicaSets."""
-    revisions = _revisions(deployment, await api.read_if_possible(*_replica_sets(address, deployment)))
+async def revision_history(api: Api, address: Address, workload: Object) -> list[Object]:
+    """Describe the latest revisions for an agent. The list is empty if the account may not list them."""
+    if address.kind.label not in _KEPT_IN:
+        return []
+    revisions = _revisions(workload, await api.read_if_possible(*_listing(address, workload)))
     history = []
     for each in revisions[:LISTED_MAX]:
         images = [container.get("image") for container in each.template["spec"]["containers"]]
@@ -48,22 +60,31 @@ async def revision_history(api: Api, address: Address, deployment: Object) -> li
     return history
 
 
-def _replica_sets(address: Address, deployment: Object) -> tuple[str, dict[str, str]]:
-    labels = dig(deployment, "spec", "selector", "matchLabels") or {}
+def _listing(address: Address, workload: Object) -> tuple[str, dict[str, str]]:
+    labels = dig(workload, "spec", "selector", "matchLabels") or {}
     selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    return f"/apis/apps/v1/namespaces/{address.namespace}/replicasets", {"labelSelector": selector}
+    return f"/apis/apps/v1/namespaces/{address.namespace}/{_KEPT_IN[address.kind.label]}", {"labelSelector": selector}
 
 
-def _revisions(deployment: Object, listed: Object | None) -> list[Revision]:
+def _revisions(workload: Object, listed: Object | None) -> list[Revision]:
     """Return the revisions, the newest first."""
     revisions = []
-    for replica_set in dig(listed, "items") or ():
-        metadata = replica_set["metadata"]
+    for item in dig(listed, "items") or ():
+        metadata = item["metadata"]
         annotations = metadata.get("annotations") or {}
         owners = [owner["uid"] for owner in metadata.get("ownerReferences") or ()]
-        if deployment["metadata"].get("uid") in owners and annotations.get(_NUMBER, "").isdecimal():
-            template = deepcopy(replica_set["spec"]["template"])
-            template["metadata"]["labels"].pop("pod-template-hash", None)
+        number = str(item.get("revision", annotations.get(_NUMBER, "")))
+        template = dig(item.get("data", item), "spec", "template")
+        if workload["metadata"].get("uid") in owners and number.isdecimal() and template:
             cause = annotations.get("kubernetes.io/change-cause", "")
-            revisions.append(Revision(int(annotations[_NUMBER]), template, cause))
+            revisions.append(Revision(int(number), _as_written(template), cause))
     return sorted(revisions, key=lambda each: each.number, reverse=True)
+
+
+def _as_written(template: Object) -> Object:
+    """A ControllerRevision holds a patch that replaces the template, and a ReplicaSet adds a label to its copy."""
+    template = deepcopy(template)
+    template.pop("$patch", None)
+    template["metadata"].pop("creationTimestamp", None)  # older servers store it as null
+    template["metadata"]["labels"].pop("pod-template-hash", None)
+    return template

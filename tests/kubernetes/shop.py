@@ -16,6 +16,7 @@ APPLY = {"Content-Type": "application/apply-patch+yaml"}
 _GROUPS = {
     "deployments": "apis/apps/v1",
     "replicasets": "apis/apps/v1",
+    "daemonsets": "apis/apps/v1",
     "statefulsets": "apis/apps/v1",
     "jobs": "apis/batch/v1",
     "widgets": "apis/example.com/v1",
@@ -155,7 +156,7 @@ class Direct:
         return await self._run_all([(TOOLS[tool], self.call(tool, **arguments)) for tool, arguments in calls])
 
     async def undo(self, *undos):
-        await self._run_all([(TOOLS[call.step].undo, call) for call in reversed(undos)])
+        return await self._run_all([(TOOLS[call.step].undo, call) for call in reversed(undos)])
 
     async def _run_all(self, steps):
         planned = {}
@@ -187,3 +188,7 @@ def fields(preview):
 
 def notes(preview):
     return " ".join(preview.changes.notes)
+
+
+def irreversible(preview):
+    return preview.changes.changes[0].irreversible

@@ -66,3 +66,31 @@ async def test_what_the_role_forbids_is_refused_before_the_approval(editor, shop
         assert (await refusal(editor.preview(tool, **arguments))).code == "forbidden"
     own = await editor.preview("delete", kind="sa", name="editor")
     assert "own account" in own.changes.changes[0].irreversible
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "StatefulSet"])
+async def test_a_workload_returns_to_a_controller_revision(editor, shop, kind):
+    plural = f"{kind.lower()}s"
+    named = {"kind": kind, "name": "web"}
+
+    def wait_for_revisions(count):
+        path = f"/apis/apps/v1/namespaces/{shop.namespace}/controllerrevisions"
+        wait_until(lambda: len(shop.cluster.admin.get(path).json()["items"]) == count, timeout_s=60)
+
+    first = shop.create(deployment(replicas=0 if kind == "StatefulSet" else None) | {"kind": kind})
+    wait_for_revisions(1)
+    assert (await refusal(editor.preview("patch", **named, to_revision="previous"))).code == "no_revision"
+    shop.patch(plural, "web", containers({"name": "web", "image": "web:2", "args": ["--debug"]}))
+    wait_for_revisions(2)
+    history = (await editor.read("get", **named))["revisions"]
+    assert history == [{"revision": number, "images": [f"web:{number}"]} for number in (2, 1)]
+    undo = await editor.run("patch", **named, to_revision="previous")
+    assert shop.get(plural, "web")["spec"] == first["spec"]
+    await editor.undo(undo)
+    assert shop.get(plural, "web")["spec"]["template"]["spec"]["containers"][0]["args"] == ["--debug"]
+
+
+async def test_a_kind_without_revisions_is_refused_with_another_way(editor, shop):
+    shop.create(config_map(a="1"))
+    refused = await refusal(editor.preview("patch", kind="cm", name="settings", to_revision="previous"))
+    assert (refused.code, "Undo the command" in refused.message) == ("unsupported_kind", True)
