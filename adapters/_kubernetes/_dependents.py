@@ -12,6 +12,7 @@ from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, Kind, de
 
 PAGE_SIZE: Final = 500
 PAGES_MAX: Final = 10
+CONTROLLER_MANAGER: Final = "kube-controller-manager"
 _METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json"
 _REBUILT_KINDS: Final = frozenset(
     {"ReplicaSet", "Pod", "ControllerRevision", "Job", "EndpointSlice", "Endpoints", "Lease"}
@@ -21,10 +22,15 @@ _IN_EVERY_NAMESPACE: Final = frozenset({("ServiceAccount", "default"), ("ConfigM
 
 @dataclass(frozen=True, slots=True)
 class Dependent:
+    """`is_adopted` if its owner was not set by whoever wrote its content. `is_generated` if Kubernetes wrote that."""
+
     address: Address
     uid: str
     owners: frozenset[str]
     is_handmade: bool = False
+    created: str = ""
+    is_adopted: bool = False
+    is_generated: bool = False
 
     @property
     def is_rebuilt(self) -> bool:
@@ -126,4 +132,14 @@ def _dependent(kind: Kind, stored: Object) -> Dependent:
     metadata = stored["metadata"]
     address = Address(kind, metadata.get("namespace", ""), metadata["name"])
     owners = frozenset(owner.get("uid") for owner in metadata.get("ownerReferences") or ())
-    return Dependent(address, metadata.get("uid") or str(address), owners)
+    fields = [(each.get("manager"), each.get("fieldsV1") or {}) for each in metadata.get("managedFields") or ()]
+    authors = {manager for manager, owned in fields if owned.keys() - {"f:metadata", "f:status"}}
+    adopters = {manager for manager, owned in fields if "f:ownerReferences" in owned.get("f:metadata", ())}
+    return Dependent(
+        address,
+        metadata.get("uid") or str(address),
+        owners,
+        created=metadata.get("creationTimestamp") or "",
+        is_adopted=bool(authors and adopters) and authors.isdisjoint(adopters),
+        is_generated=CONTROLLER_MANAGER in authors,
+    )

@@ -157,13 +157,13 @@ class _Comparison:
             return True
         if self.verb is Verb.APPLY and sent in (None, "", []):
             return True
-        return bool(sent == stored) or (_quantity(sent) is not None and _quantity(sent) == _quantity(stored))
+        return bool(sent == stored) or (quantity(sent) is not None and quantity(sent) == quantity(stored))
 
 
 def _with_key(items: list[Any], key: str, item: Object) -> list[Any]:
     return [each for each in items if dig(each, key) == item[key]]
 
 
-def _quantity(value: Any) -> Decimal | None:
+def quantity(value: Any) -> Decimal | None:
     found = _QUANTITY.fullmatch(str(value))
     return Decimal(found[1]) * _FACTORS[found[2] or ""] if found else None

@@ -62,11 +62,18 @@ async def merge_rules(api: Api, kind: Kind) -> MergeRules | None:
         return MergeRules()
     known = _SCHEMAS.setdefault(api, {})
     if not known.get(kind.api_version):
-        document = await api.read_if_possible(f"/openapi/v3{api_path(kind.api_version)}")
-        known[kind.api_version] = dig(document, "components", "schemas") or {}
+        known[kind.api_version] = await published_schemas(api, kind)
     schemas = known[kind.api_version]
+    schema = schema_of(kind, schemas)
+    return None if schema is None else MergeRules(schema, schemas)
+
+
+async def published_schemas(api: Api, kind: Kind) -> Object:
+    """Return by name the schemas of the kind's API version."""
+    document = await api.read_if_possible(f"/openapi/v3{api_path(kind.api_version)}")
+    return dig(document, "components", "schemas") or {}
+
+
+def schema_of(kind: Kind, schemas: Object) -> Object | None:
     name = {"group": kind.group, "version": kind.version, "kind": kind.name}
-    for schema in schemas.values():
-        if name in schema.get("x-kubernetes-group-version-kind", ()):
-            return MergeRules(schema, schemas)
-    return None
+    return next((each for each in schemas.values() if name in each.get("x-kubernetes-group-version-kind", ())), None)

@@ -12,7 +12,9 @@ from adapters._kubernetes._dry_runs import BUSY, dry_run_on_latest
 from adapters._kubernetes._fields import Object, differences, dig
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes._requests import Request, Verb
+from adapters._kubernetes.adoption import why_undo_would_destroy
 from adapters._kubernetes.client import Response
+from adapters._kubernetes.transitions import why_one_way
 from remit import ChangeAction, Unavailable
 
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
@@ -28,12 +30,20 @@ async def why_undo_is_refused(call: KubeCall, draft: Draft) -> str:
             return f"The cluster did not say whether Remit's account may {verb} it again."
         if not is_allowed:
             return f"Remit's account may not {verb} it again."
+    if reason := await why_undo_would_destroy(call, draft):
+        return reason
     if draft.old is None:
         return ""
     if await _removes_own_rights(call, draft):
         return _LOCKED_OUT
+    if reason := await why_one_way(call.client, draft):
+        return reason
     if earlier_draft(call, draft.address) is not None:  # the content to restore is not stored yet
         return ""
+    return await _why_content_is_refused(call, draft)
+
+
+async def _why_content_is_refused(call: KubeCall, draft: Draft) -> str:
     response = await _try_current_content(call, draft)
     if response.status in (200, 201):
         return _why_rewritten(draft, json.loads(response.body))
