@@ -10,6 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests.conftest import unavailable
+from tests.database import zones
 from tests.database.beds import MysqlBed, PostgresqlBed, SqliteBed
 from tests.testbeds import mysql_server
 
@@ -56,10 +57,10 @@ def mysql_servers():
     with ExitStack() as cleanup:
 
         @functools.cache
-        def server(product):
+        def server(product, start=mysql_server.shared_server):
             if mysql_server.program(product) is None:
                 unavailable(f"not installed: {product}; run `make services` once (root)")
-            return cleanup.enter_context(mysql_server.shared_server(product))
+            return cleanup.enter_context(start(product))
 
         yield server
 
@@ -68,14 +69,29 @@ def mysql_servers():
 async def new_mysql_bed(mysql_servers):
     beds = []
 
-    def create(product, **options):
-        beds.append(MysqlBed(mysql_servers(product), **options))
+    def create(product, *, start=None, **options):
+        server = mysql_servers(product, start) if start else mysql_servers(product)
+        beds.append(MysqlBed(server, **options))
         return beds[-1]
 
     yield create
     for bed in beds:
         await bed.aclose()
         bed.drop()
+
+
+@pytest.fixture
+def zoned(request):
+    """A database with summer time in its `zone`. The marks in `zones` choose the databases."""
+    product, zone = request.param
+    if product != "pg":
+        bed = request.getfixturevalue("new_mysql_bed")(product, start=zones.mysql_server_with_zones)
+        bed.server.sql(f"SET GLOBAL time_zone = '{zone}'")
+    else:
+        bed = request.getfixturevalue("pg")
+        bed.sql(f"ALTER DATABASE {bed.name} SET timezone = '{zone}'")
+    bed.zone = zones.SYSTEM if zone == "SYSTEM" else zones.NAMED
+    return bed
 
 
 @pytest.fixture(params=MYSQL_PRODUCTS)

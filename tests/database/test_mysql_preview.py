@@ -78,7 +78,10 @@ VALUES = [
     ("enum('G', 'it''s')", '"IT\'S"', "it's"),
     ("set('a', 'b', 'c')", "'c,a,c'", "a,c"),
     ("binary(3)", "0xff", "x'ff0000'"),
-    ("blob", "'é'", "x'c3a9'"),
+    ("blob", "'é'", "é"),
+    ("varbinary(9)", "\"x'61'\"", "x'7827363127'"),
+    ("enum('a', 'B') CHARSET binary", "'B'", "B"),
+    ("set('a', 'b') CHARSET binary", "'b,a'", "a,b"),
     ("point", "ST_GeomFromText('POINT(1.5 2)')", "POINT(1.5 2)"),
 ]
 

@@ -36,11 +36,27 @@ async def test_values_are_exact_and_quotes_mean_what_they_usually_do(my):
         "TIME '-838:59:59'": "-838:59:59",
         "1e-1 + 2e-1": "0.30000000000000004",
         "x'00ff'": "X'00FF'",
+        "CAST('é@x.org' AS binary)": "é@x.org",
+        "CAST(\"X'00FF'\" AS binary)": "X'58273030464627'",
+        "x'6100'": "X'6100'",
         '"it\'s; é🙂"': "it's; é🙂",
         r"'a\'; /*! $1 %s'": "a'; /*! $1 %s",
         "1--1": "2",
     }
     assert (await query(my.connect(), f"SELECT {', '.join(values)}; # that's all"))["rows"] == [list(values.values())]
+
+
+async def test_binary_columns_with_text_are_read_and_changed_as_text(my):
+    writer = Writer(
+        my,
+        """CREATE TABLE t (kind enum('a', 'A') CHARSET binary PRIMARY KEY, mail varbinary(20) UNIQUE, flags bit(8));
+        INSERT INTO t VALUES ('a', 'a@x.org', 65), ('A', 0xff, 0)""",
+    )
+    found = await query(writer.client, "SELECT * FROM t ORDER BY kind")
+    assert found["rows"] == [["a", "a@x.org", "X'41'"], ["A", "X'FF'", "X'00'"]]
+    changed = await writer.round_trip("UPDATE t SET mail = 'é@x.org' WHERE mail = 'a@x.org'")
+    assert changed.shown == [("change", "t a", {"mail": "a@x.org"}, {"mail": "é@x.org"})]
+    await writer.round_trip("DELETE FROM t WHERE kind = 'a'", "UPDATE t SET kind = 'a' WHERE kind = 'A'")
 
 
 async def test_a_function_with_its_owners_rights_cannot_write_in_a_read(my):

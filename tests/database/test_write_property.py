@@ -2,18 +2,17 @@
 
 The page is the oracle: applying its entries to the tables must give exactly what the database then holds. Nested
 triggers keep a log and a total and may delete tags. Every write is retried, and a column may be added before its undo.
+The database's own client is a second oracle, also for times in a zone with summer time.
 """
 
 import asyncio
 import contextlib
 import os
 import re
-import sqlite3
 from collections import Counter
 from unittest.mock import patch
 
-import psycopg
-import pymysql
+import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
@@ -21,13 +20,17 @@ from adapters._database import markers
 from adapters._database.write.tool import SQL_WRITE
 from execution.api.model import Rejected
 from tests.database.conftest import on_all_databases
+from tests.database.own_client import FAILURES, tried
+from tests.database.test_reads import query
+from tests.database.test_time_zones import ROWS, filled, instants
 from tests.database.test_write_statements import trigger
 from tests.database.writing import Writer
+from tests.database.zones import in_utc, on_all_zones
 
 TABLES = ("t0", "t1", "t2")
 COLUMNS = ("id", "parent", "n", "s")
+ALL_ROWS = " UNION ALL ".join(f"SELECT '{name}', {', '.join(COLUMNS)} FROM {name}" for name in TABLES)
 RULES = ("CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT")
-FAILURES = (psycopg.Error, sqlite3.Error, pymysql.Error)
 IN_MYSQL = {
     "SET DEFAULT": "SET NULL",
     "(n, s) = (id + 20, s || 'x')": "n = id + 20, s = CONCAT(s, n)",
@@ -65,6 +68,14 @@ statements = st.one_of(
     st.builds("INSERT INTO {} SELECT id + 30, NULL, n + 30, s FROM {} WHERE {}".format, tables, tables, conditions),
 )
 others = st.none() | statements
+EXAMPLES = int(os.environ.get("DATABASE_EXAMPLES", "0"))
+example_settings = settings(
+    max_examples=EXAMPLES or 12,
+    derandomize=not EXAMPLES,
+    deadline=None,
+    database=None,
+    suppress_health_check=list(HealthCheck),
+)
 
 
 @st.composite
@@ -122,7 +133,10 @@ def require_reported(db, earlier, result):
 
 
 def read(db):
-    found = db.read(" UNION ALL ".join(f"SELECT '{name}', {', '.join(COLUMNS)} FROM {name}" for name in TABLES))
+    return by_key(db.read(ALL_ROWS))
+
+
+def by_key(found):
     return {(row[0], row[1]): dict(zip(COLUMNS, row[1:], strict=True)) for row in found}
 
 
@@ -211,25 +225,26 @@ async def undo_after_migration(db, proposed, table, condition):
     assert db.read(kept) == count
 
 
-def is_refused_by_database(db, texts):
+def in_own_client(db, texts):
+    """Return the tables as the database's own client would leave them, or None if it refuses a statement."""
     if db.is_mysql:  # Remit chooses all rows first. In the server's own DELETE, a cascade can change which ones match.
         chosen = r"DELETE FROM \1 WHERE id IN (SELECT id FROM (SELECT id FROM \1 \2 LIMIT 1000) AS c) ORDER BY id"
         texts = [re.sub(r"DELETE FROM (\w+) (.*)", chosen, sql) for sql in texts]
     try:
-        db.sql(f"BEGIN; {'; '.join(texts)}; ROLLBACK")
+        return by_key(tried(db, texts, ALL_ROWS))
     except FAILURES:
-        return True
-    return False
+        return None
 
 
 async def play(db, writer, texts, before_write, before_undo, added_column, deletes_tags):
     start = read(db)
+    expected = in_own_client(db, texts)
     try:
         proposed = await propose_with_right_counts(writer, texts)
     except Rejected as error:
         # If a new row conflicts with two rows, MySQL updates either, and Remit refuses on purpose.
         is_ambiguous = error.code == "ambiguous_update" and "conflicts with two rows" in error.message
-        if not (is_ambiguous or is_refused_by_database(db, texts)):
+        if not (is_ambiguous or expected is None):
             raise AssertionError(error.message) from error
         return "refused in the preview"
     assert read(db) == start
@@ -243,8 +258,9 @@ async def play(db, writer, texts, before_write, before_undo, added_column, delet
             assert (await attempt(db, await propose_with_right_counts(writer, texts), None))[1] == ""
         return "asked again"
     if refusal:
-        assert before != start or is_refused_by_database(db, texts), refusal
+        assert before != start or expected is None, refusal
         return "refused at the write"
+    assert before != start or read(db) == expected
     await retry(db, proposed)
     await require_true_repeat(writer, proposed)
     if added_column:
@@ -269,15 +285,8 @@ async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_the
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {grants.reader}")
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grants.writer}")
     writer = Writer(db)
-    examples = int(os.environ.get("DATABASE_EXAMPLES", "0"))
 
-    @settings(
-        max_examples=examples or 12,
-        derandomize=not examples,
-        deadline=None,
-        database=None,
-        suppress_health_check=list(HealthCheck),
-    )
+    @example_settings
     @given(
         schemas(), events, st.booleans(), st.lists(statements, min_size=1, max_size=3), others, others, added_columns
     )
@@ -296,3 +305,61 @@ async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_the
     await asyncio.to_thread(check)
     print(outcomes)
     assert outcomes["undone"]
+
+
+def time_statements(db):
+    """Return a strategy for a condition and a statement that has it. Its times avoid the hour that has two instants."""
+    times = st.sampled_from([f"'{db.zone.local(each)}'" for each in db.zone.instants[2:]] + ["'2025-07-01'"])
+    day = "INTERVAL 1 DAY" if db.is_mysql else "INTERVAL '1 day'"
+    time_conditions = st.one_of(
+        st.builds("at {} {}".format, st.sampled_from(["<", ">="]), times),
+        st.builds("CAST(at AS date) = CAST({} AS date)".format, times),
+        st.builds("EXTRACT(HOUR FROM at) = {}".format, st.sampled_from([0, 1, 2, 3, 23])),
+    )
+    values = st.one_of(
+        times.map("other = {}".format),
+        times.map("at = {}".format),
+        st.sampled_from([f"other = at + {day}", "n = EXTRACT(HOUR FROM at)"]),
+    )
+    writes = st.one_of(
+        values.map("UPDATE t SET {}".format),
+        st.just("DELETE FROM t"),
+        st.just(f"INSERT INTO t (id, at) SELECT id + 100, at + {day} FROM t"),
+    )
+    return st.tuples(writes, time_conditions)
+
+
+async def play_with_times(db, writer, steps):
+    for _, condition in steps:
+        select = f"SELECT CONCAT(id), CONCAT(at) FROM t WHERE {condition} ORDER BY id"
+        assert list(map(tuple, (await query(writer.client, select))["rows"])) == db.sql(select)
+    texts = [f"{write} WHERE {condition}" for write, condition in steps]
+    before = instants(db)
+    try:
+        expected = tried(db, texts, in_utc(db, ROWS))
+    except FAILURES:
+        with pytest.raises(Rejected):
+            await propose_with_right_counts(writer, texts)
+        return False
+    done = await (await propose_with_right_counts(writer, texts)).apply()
+    assert instants(db) == expected
+    if expected != before:
+        await done.undo()
+    assert instants(db) == before
+    return expected != before
+
+
+@pytest.mark.services
+@on_all_zones
+async def test_a_statement_with_times_does_what_it_does_in_the_databases_own_client(zoned):
+    loop = asyncio.get_running_loop()
+    writer = filled(zoned)
+    changed = []
+
+    @example_settings
+    @given(st.lists(time_statements(zoned), min_size=1, max_size=2))
+    def check(steps):
+        changed.append(asyncio.run_coroutine_threadsafe(play_with_times(zoned, writer, steps), loop).result())
+
+    await asyncio.to_thread(check)
+    assert any(changed)

@@ -127,11 +127,36 @@ class _Search(_Queries, SearchDerivation):
         if tests := [f"({each.value}) IS NULL" for each in self.assignments if each.value.calls]:
             await self.probe(f"SELECT 1 FROM {self._tables()} WHERE {' OR '.join(tests)}")
 
+    def _instants(self) -> dict[str, str]:
+        """Name a column for the text of each TIMESTAMP, which a union with the overlay turns into a local time."""
+        names = (name for name in self.table.visible if self.table.columns[name].base == "timestamp")
+        return {name: f"remit_instant_{index}" for index, name in enumerate(names)}
+
+    def _with_instants(self, items: Sequence[str]) -> list[str]:
+        """Take a TIMESTAMP that is read or copied from its column in `_instants`."""
+        exact = {}
+        for name, carried in self._instants().items():
+            column = self.table.columns[name]
+            (stored,) = self.source.select_list(self.table, [name], self.alias)
+            exact[stored] = f"{self.alias}.{carried}"
+            for each in self.assignments:
+                is_alike = self._column(each).type == column.type
+                if is_alike and self._is_own_column(each.value, name):
+                    copied = self.dialect.read_assigned(each.sql, column)
+                    exact[copied] = f"COALESCE({self.alias}.{carried}, {copied})"
+        return [exact.get(item, item) for item in items]
+
+    def _is_own_column(self, value: Fragment, name: str) -> bool:
+        own = [self.statement.alias or self.statement.table, ".", self.dialect.name(name)]
+        return [token.text for token in value.tokens] in (own, own[-1:]) and value.tokens[-1].is_name
+
     def _tables(self) -> str:
         statement = self.statement
         target = str(statement.target) or self.table.sql
         if self.source.overlay.covers(self.table):
-            target = f"({self.source.overlaid(self.table, is_numbered=True)}) AS {self.alias}"
+            instants = self._instants()
+            extras = dict(zip(instants.values(), self.source.select_list(self.table, instants), strict=True))
+            target = f"({self.source.overlaid(self.table, is_numbered=True, extras=extras)}) AS {self.alias}"
         if statement.action == "insert":
             return f"{self.joined} STRAIGHT_JOIN {target}"
         return statement.tables.substituting([(statement.target, target)])
@@ -155,6 +180,8 @@ class _Search(_Queries, SearchDerivation):
         """A subquery would lose its order, in which the rows must be written."""
         if self.statement.limit is not None:
             limit = min(limit, self.statement.limit)
+        if self.source.overlay.covers(self.table):
+            items = self._with_instants(items)
         lock = self.source.lock(self.table, self.alias)
         if lock and not self._session.is_mariadb:
             lock += f" OF {self.alias}"

@@ -5,16 +5,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, cast
 
+from adapters._database.connection.session import Session
 from adapters._database.mysql.clauses import parse
 from adapters._database.mysql.names import literal, quoted
+from adapters._database.mysql.repeated_hour import with_exact_instants
+from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.types import type_of
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, column_list
 from adapters._database.statement.clauses import Statement
-from adapters._database.statement.text import Fragment
+from adapters._database.statement.text import Fragment, tokenize
 from remit import Rejected
 
 RANDOM_FUNCTIONS: Final = frozenset(
@@ -54,6 +57,11 @@ class MysqlDialect(Dialect):
         listed = ", ".join(f"({', '.join(map(self.literal, row, columns))})" for row in rows)
         return f"({column_list([column.name for column in columns])}) IN ({listed})"
 
+    async def exact(
+        self, session: Session, sql: str, columns: Sequence[Column], rows: Iterable[Sequence[object]]
+    ) -> str:
+        return await with_exact_instants(cast("MysqlSession", session), sql, columns, rows)
+
     def index_hint(self, table: Table, columns: Sequence[str]) -> str:
         return " FORCE INDEX (PRIMARY)" if table.uniques.get("PRIMARY") == tuple(columns) else ""
 
@@ -66,7 +74,10 @@ class MysqlDialect(Dialect):
         return f"COALESCE(CAST({type_of(column).stored_text(sql)} AS BINARY), {fallback})"
 
     def read_assigned(self, sql: str, column: Column) -> str:
-        return f"CAST({type_of(column).text(self.assigned(sql, column))} AS BINARY)"
+        kind = type_of(column)
+        if column.base == "timestamp" and tokenize(sql, self.kind).calls & RANDOM_FUNCTIONS:
+            return f"CAST({kind.text(self.assigned(sql, column))} AS BINARY)"
+        return f"CAST({kind.assigned_text(f'({sql})')} AS BINARY)"
 
     def decode(self, value: Any) -> Stored:
         if value is None or isinstance(value, str):
@@ -109,7 +120,7 @@ def _listed(columns: Sequence[Column], rows: Sequence[Sequence[Stored]], others:
         # COLLATE in an expression would take precedence over the collations of other columns.
         collation = column.collation or "utf8mb4_bin"
         charset = collation.partition("_")[0]
-        fields.append(f"c{index} LONGTEXT CHARACTER SET {charset} COLLATE {collation} PATH '$[{index}]'")
+        fields.append(f"c{index} LONGTEXT CHARACTER SET {charset} COLLATE {quoted(collation)} PATH '$[{index}]'")
         items.append(f"c{index}" if column.collation else type_of(column).parsed(f"c{index}"))
     named = ", ".join(f"{item} AS column{index + 1}" for index, item in enumerate([*items, *others]))
     document = literal(json.dumps(list(rows), ensure_ascii=False))

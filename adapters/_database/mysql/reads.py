@@ -12,11 +12,14 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Final
 
+from asyncmy.constants import FIELD_TYPE
+
 from adapters._database.connection.session import Row, Session
 from adapters._database.mysql.errors import error_number
 from adapters._database.mysql.readable_columns import keywords_of
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.text import normalized
+from adapters._database.mysql.types import as_text
 from adapters._database.privacy.screening import require_screened
 from adapters._database.reads.diagnostics import Explain, checked_explain, screened_write, writers_plan
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
@@ -38,6 +41,8 @@ _SHOWABLE: Final = re.compile(
     r"((full|extended|global|session) )*(tables|table status|columns|fields|index|indexes|keys|create (table|view)"
     r"|databases|schemas|variables|status|engines|collation|character|charset)\b"
 )
+_VECTOR: Final = 242
+_NEVER_TEXT: Final = (FIELD_TYPE.BIT, FIELD_TYPE.GEOMETRY, _VECTOR)
 _WARNINGS_MAX: Final = 3
 _DENIED_ROUTINE: Final = re.compile(r"execute command denied .* for routine '(.*)'\.")
 _TABLE_DENIED: Final = 1142
@@ -79,9 +84,7 @@ class MysqlReader(Reader):
         async with self.database.reading() as session:
             result = await self._result(session, sql)
         if "variables" in text.words and "global" not in text.words:
-            note = (
-                "Remit sets sql_mode, the time zone and limits for its reads. SHOW GLOBAL VARIABLES has the server's."
-            )
+            note = "Remit sets sql_mode and limits for its reads. SHOW GLOBAL VARIABLES has the server's."
             return with_notes(result, [note])
         return result
 
@@ -145,4 +148,11 @@ async def _rows(session: MysqlSession, sql: str) -> AsyncGenerator[Row, None]:
     with session.translating(sql):
         async with aclosing(session.columns_and_rows(sql)) as rows:
             async for row in rows:
-                yield tuple(binary_text(value) if isinstance(value, bytes) else value for value in row)
+                yield tuple(map(_shown, row, session.field_types))
+
+
+def _shown(value: str | bytes | None, field_type: int) -> str | None:
+    if not isinstance(value, bytes):
+        return value
+    text = None if field_type in _NEVER_TEXT else as_text(value)
+    return binary_text(value) if text is None else text

@@ -61,10 +61,11 @@ async def _require_distinct(source: RowSource, table: Table, key: Sequence[str],
     if len(rows) < 2 or not any(column.collation for column in columns):
         return
     grouped = ", ".join(f"column{index + 1}" for index in range(len(key)))
-    repeated = await source.session.run(
+    query = (
         f"SELECT min(column{len(key) + 1}) FROM ({source.dialect.numbered(columns, rows)}) AS v "
         f"GROUP BY {grouped} HAVING count(*) > 1 LIMIT 1"
     )
+    repeated = await source.session.run(await source.dialect.exact(source.session, query, columns, rows))
     if repeated.rows:
         shown = shown_values(source.dialect, table, key, rows[int(repeated.rows[0][0])])
         raise Rejected("constraint_violated", f"Two rows of {table.label} would have {shown}.")

@@ -54,7 +54,8 @@ class RowWriter:
         """Insert rows in order."""
         sent = await self._sent_ahead(columns, rows)
         values = (", ".join(sent.get(name) or self._literal(name, row[name]) for name in columns) for row in rows)
-        await self._run(f"INSERT INTO {self.table.sql} ({column_list(columns)}) VALUES ({'), ('.join(values)})")
+        statement = f"INSERT INTO {self.table.sql} ({column_list(columns)}) VALUES ({'), ('.join(values)})"
+        await self._run(await self._exact(statement, columns, rows))
 
     async def update(self, changes: Sequence[RowChange]) -> None:
         """Assign the written columns."""
@@ -67,7 +68,7 @@ class RowWriter:
         sent = await self._sent_ahead(written, [change.row for change in changes])
         values = {name: sent.get(name) or self._new_value(name, changes) for name in written}
         assignments = ", ".join(f"{quoted(name)} = {value}" for name, value in values.items())
-        await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", rows)
+        await self._run_on(f"UPDATE {self.table.sql} SET {assignments}", rows, changes)
 
     async def delete(self, rows: Sequence[Row]) -> None:
         """Delete rows. If they can refer to each other, they go in the given order."""
@@ -150,14 +151,18 @@ class RowWriter:
         each = (" AND ".join(f"{quoted(name)} = {self._literal(name, row[name])}" for name in key) for row in rows)
         return f"({') OR ('.join(each)})"
 
-    async def _run_on(self, statement: str, rows: Sequence[Row]) -> None:
+    async def _exact(self, statement: str, names: Sequence[str], rows: Iterable[Row]) -> str:
+        columns = [self.table.columns[name] for name in names]
+        values = ([row.get(name) for name in names] for row in rows)
+        return await self.source.dialect.exact(self.source.session, statement, columns, values)
+
+    async def _run_on(self, statement: str, rows: Sequence[Row], updates: Sequence[RowChange] = ()) -> None:
         """Run an UPDATE or DELETE on these rows. A row without a key cannot be read back, so it is counted."""
-        if self._key:
-            count = await self._run(f"{statement} WHERE {self._has_keys(rows)}")
-            is_expected = count <= len(rows)
-        else:
-            count = await self._run(f"{statement} WHERE {self._equals_one_of(rows)} LIMIT {len(rows)}")
-            is_expected = count == len(rows)
+        condition = self._has_keys(rows) if self._key else f"{self._equals_one_of(rows)} LIMIT {len(rows)}"
+        given = [{name: row[name] for name in self._key} for row in rows]
+        given += [{name: change.row[name] for name in change.written} for change in updates]
+        count = await self._run(await self._exact(f"{statement} WHERE {condition}", list(self.table.columns), given))
+        is_expected = count <= len(rows) if self._key else count == len(rows)
         if not is_expected:
             message = f"The database matched other rows of {self.table.label}, so the transaction was rolled back."
             raise Rejected("outcome_differs", message)

@@ -32,11 +32,9 @@ _POOL_WAIT_S: Final = 15.0
 _END_TIMEOUT_S: Final = 5.0
 _SERVER_TIMEOUT_MARGIN_S: Final = 1.0
 _REFUSED_COMMITS: Final = (1213, 3101)  # a conflict in a Galera cluster or in Group Replication
-_UTC_OFFSET: Final = "TIMEDIFF(NOW(), UTC_TIMESTAMP())"
+# The time zone stays the server's own, so that a time means what it means in any other client.
 PINNED: Final = {
     "sql_mode": literal(SQL_MODE),
-    # A fixed offset has no ambiguous hour, and NOW() is still the application's.
-    "time_zone": f"CONCAT(IF({_UTC_OFFSET} < 0, '', '+'), TIME_FORMAT({_UTC_OFFSET}, '%H:%i'))",
     "autocommit": "0",
     "completion_type": "0",
     "foreign_key_checks": "1",
@@ -60,6 +58,7 @@ class MysqlSession(Session):
     Attributes:
         last_insert_id: The key that the last statement generated, or 0.
         is_running: A statement has been sent, and its result has not been read to the end.
+        field_types: The protocol's type of each column that `columns_and_rows` has last yielded.
     """
 
     driver: Connection
@@ -67,6 +66,7 @@ class MysqlSession(Session):
     _is_writer = False
     _is_aborted = False
     is_running = False
+    field_types: tuple[int, ...] = ()
 
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
@@ -149,6 +149,7 @@ class MysqlSession(Session):
             self.is_running = True
             cursor = self.driver.cursor(SSCursor)
             await cursor.execute(text)
+            self.field_types = tuple(column[1] for column in cursor.description or ())
             yield _columns(cursor)
             while (row := await cursor.fetchone()) is not None:
                 yield row

@@ -11,7 +11,7 @@ from array import array
 from functools import lru_cache
 from typing import Final
 
-from adapters._database.mysql.names import literal
+from adapters._database.mysql.names import literal, quoted
 from adapters._database.mysql.text import unescaped
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.dialect import Misfit, shown_integer
@@ -29,6 +29,9 @@ _FLOAT_MAX: Final = 3.4028234663852886e38
 _FLOAT_DIGITS_MAX: Final = 9
 _OUT_OF_RANGE: Final = "is out of range"
 _TOO_LONG: Final = "is too long"
+_SKIPPED: Final = "skipped"
+_NOW: Final = re.compile(r"[(\s]*(?:now|current_timestamp|localtime|localtimestamp)\b[(\s]*(\d?)[)\s]*", re.I)
+_NOT_TEXT: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\A[xX]'")
 
 
 class ValueType:
@@ -69,6 +72,10 @@ class ValueType:
     def assigned(self, sql: str) -> str:
         """Convert an expression to this type. It is evaluated only once, and `fitted` completes the conversion."""
         return f"CAST({sql} AS {self.cast})"
+
+    def assigned_text(self, sql: str) -> str:
+        """Return an expression for the text of what an assignment stores. It may evaluate `sql` several times."""
+        return self.text(self.assigned(sql))
 
     def fitted(self, value: str) -> str:
         """Return the text of a converted value as it will be stored. Raises Misfit."""
@@ -163,10 +170,30 @@ class _Year(_Integer):
 
 
 class _Timestamp(ValueType):
-    """Carried in UTC, because the session's offset changes with daylight saving time. A zero date has no zone."""
+    """Carried in UTC, because a local time can stand for two instants. A zero date has no zone.
+
+    Only UNIX_TIMESTAMP reads a column's instant without going through the local time.
+    """
 
     def text(self, sql: str) -> str:
         return self._shifted(sql, "@@time_zone", "'+00:00'")
+
+    def stored_text(self, column: str) -> str:
+        instant = self.assigned(f"TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({column}) SECOND")
+        return f"IF(YEAR({column}) = 0, CONCAT({column}), CONCAT({instant}))"
+
+    def assigned_text(self, sql: str) -> str:
+        if now := _NOW.fullmatch(sql):
+            return f"CONCAT({self.assigned(f'UTC_TIMESTAMP({now[1]})')})"
+        local = self.assigned(sql)
+        utc = f"CONVERT_TZ({local}, @@time_zone, '+00:00')"
+        # This is the length of the repeated hour if the expression is a column whose instant is the other one.
+        setback = f"IFNULL(ROUND((UNIX_TIMESTAMP({sql}) - UNIX_TIMESTAMP({local})) / 60), 0)"
+        return (
+            f"CASE WHEN YEAR({local}) = 0 THEN CONCAT({local}) "
+            f"WHEN CONVERT_TZ({utc}, '+00:00', @@time_zone) <> {local} THEN '{_SKIPPED}' "
+            f"ELSE CONCAT({self.assigned(f'{utc} + INTERVAL {setback} MINUTE')}) END"
+        )
 
     def parsed(self, sql: str) -> str:
         return self.assigned(self._shifted(self.assigned(sql), "'+00:00'", "@@time_zone"))
@@ -175,7 +202,7 @@ class _Timestamp(ValueType):
         return f"IF(YEAR({sql}) = 0, CONCAT({sql}), CONCAT(CONVERT_TZ({sql}, {source}, {target})))"
 
     def literal(self, value: str) -> str:
-        if value.startswith("0000-00-00"):
+        if is_zero_date(value):
             return literal(value)
         return f"CONVERT_TZ({literal(value)}, '+00:00', @@time_zone)"
 
@@ -183,12 +210,14 @@ class _Timestamp(ValueType):
         return f"CAST({sql} AS {self.cast.replace('timestamp', 'datetime')})"
 
     def fitted(self, value: str) -> str:
-        if not (value.startswith("0000-00-00") or _TIMESTAMP_RANGE[0] <= value < _TIMESTAMP_RANGE[1]):
+        if value == _SKIPPED:
+            raise Misfit("is a time that the server's time zone skips, or is out of range")
+        if not (is_zero_date(value) or _TIMESTAMP_RANGE[0] <= value < _TIMESTAMP_RANGE[1]):
             raise Misfit(_OUT_OF_RANGE)
         return value
 
     def show(self, value: str) -> str:
-        return value if value.startswith("0000-00-00") else f"{value}+00"
+        return value if is_zero_date(value) else f"{value}+00"
 
 
 class _Json(ValueType):
@@ -216,7 +245,7 @@ class _Text(ValueType):
         return f"IF(HEX({self.parsed(text)}) <=> HEX({column}), CAST({text} AS BINARY), X'FF')"
 
     def parsed(self, sql: str) -> str:
-        return f"(CONVERT({sql} USING {self._charset}) COLLATE {self.collation})"
+        return f"(CONVERT({sql} USING {self._charset}) COLLATE {quoted(self.collation)})"
 
     def assigned(self, sql: str) -> str:
         return self.text(sql)  # a conversion to a smaller character set would silently put in question marks
@@ -297,10 +326,14 @@ class _Binary(ValueType):
         return value.ljust(2 * size_max, "0") if self.name == "binary" else value
 
     def show(self, value: str) -> str:
-        return f"x'{value.lower()}'"
+        text = as_text(bytes.fromhex(value))
+        return f"x'{value.lower()}'" if text is None else text
 
 
 class _Vector(_Binary):
+    def show(self, value: str) -> str:
+        return f"x'{value.lower()}'"
+
     def fitted(self, value: str) -> str:
         if len(value) > 8 * self.sizes[0]:
             raise Misfit(_TOO_LONG)
@@ -340,6 +373,20 @@ _TYPES: Final[dict[str, type[ValueType]]] = {
 def type_of(column: Column) -> ValueType:
     """Return a column's type."""
     return _value_type(column.base, column.type, column.collation)
+
+
+def is_zero_date(value: str) -> bool:
+    """Return whether a TIMESTAMP is the one that stands for no instant."""
+    return value.startswith("0000-00-00")
+
+
+def as_text(value: bytes) -> str | None:
+    """Return a binary string as text, unless it is not UTF-8, has control characters or looks like a hex literal."""
+    try:
+        text = value.decode()
+    except UnicodeDecodeError:
+        return None
+    return None if _NOT_TEXT.search(text) else text
 
 
 def members(declared: str) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Any, ClassVar, Final
 
@@ -62,6 +62,12 @@ class Dialect(Part):
     def among(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
         """Return the condition that these columns have the values of one of the rows."""
         return f"({column_list([column.name for column in columns])}) IN ({self.values(columns, rows)})"
+
+    async def exact(
+        self, session: Session, sql: str, columns: Sequence[Column], rows: Iterable[Sequence[object]]
+    ) -> str:
+        """Return a statement that has these rows' values in a form in which the session takes none for another."""
+        return sql
 
     def index_hint(self, table: Table, columns: Sequence[str]) -> str:
         """Return what follows a table's name so that a lookup by these columns locks no other row."""

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -96,13 +96,22 @@ class RowSource:
         ]
         return f"SELECT {', '.join(items)}, column{len(names) + 1} AS remit_row FROM ({listed}) AS v"
 
-    def overlaid(self, table: Table, *, is_numbered: bool = False) -> str:
-        """Return a query of the table's visible columns after the overlay's changes."""
+    def overlaid(self, table: Table, *, is_numbered: bool = False, extras: Mapping[str, str] | None = None) -> str:
+        """Return a query of the table's visible columns after the overlay's changes.
+
+        `extras` has the names and expressions of further columns, which are null in the overlay's own rows.
+        """
+        extras = extras or {}
         columns = column_list(table.visible)
-        union = f"SELECT {columns}, -1 AS remit_row FROM {table.sql}"
+        computed = "".join(f", {sql} AS {name}" for name, sql in extras.items())
+        union = f"SELECT {columns}, -1 AS remit_row{computed} FROM {table.sql}"
         if rows := self.overlay.rows[table.root]:
-            union += f" UNION ALL {self.listed(table, rows.values())}"
-        query = f"SELECT {columns}{', remit_row' if is_numbered else ''} FROM ({union}) AS u"
+            listed = self.listed(table, rows.values())
+            if extras:
+                listed = f"SELECT l.*{', NULL' * len(extras)} FROM ({listed}) AS l"
+            union += f" UNION ALL {listed}"
+        items = [columns, *(["remit_row"] if is_numbered else []), *extras]
+        query = f"SELECT {', '.join(items)} FROM ({union}) AS u"
         key = table.visible_key
         removed = [each for each in map(known, self.overlay.removed[table.root]) if each and len(each) == len(key)]
         if not removed:
@@ -141,6 +150,7 @@ class RowSource:
         )
         limit = max(budget.rows, 0) + 1 if budget else limit
         query += "" if limit is None else f" LIMIT {limit + len(removed)}"
+        query = await self.dialect.exact(self.session, query, types, wanted)
         identify = Identifier(self.key(table))
         found = []
         fits = True
