@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import Final, Self
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Row, Session
+from adapters._database.mysql.cascades import CascadeRules
 from adapters._database.mysql.dialect import MysqlDialect
 from adapters._database.mysql.inventory import Inventories, Inventory, describe, unreadable
 from adapters._database.mysql.names import database_name, literal
@@ -48,11 +49,13 @@ class MysqlCatalog(Catalog):
     """Either login can read it, through the catalog procedure.
 
     Attributes:
+        cascades: How the server carries out foreign keys for the writer.
         reach: What each trigger of the loaded tables can change, by its database and name.
     """
 
-    def __init__(self, schema: str, reader: Privileges, writer: Privileges) -> None:
+    def __init__(self, schema: str, reader: Privileges, writer: Privileges, cascades: CascadeRules) -> None:
         super().__init__()
+        self.cascades = cascades
         self._schema = schema
         self._reader = reader
         self._writer = writer
@@ -61,11 +64,12 @@ class MysqlCatalog(Catalog):
 
     @classmethod
     async def open(cls, database: Database) -> Self:
-        privileges = []
-        for transaction in (database.reading, database.writing):
-            async with transaction() as session:
-                privileges.append(Privileges(line for (line,) in (await session.run("SHOW GRANTS")).rows))
-        return cls(database_name(database.settings), *privileges)
+        async with database.reading() as session:
+            reader = await _privileges(session)
+        async with database.writing() as session:
+            return cls(
+                database_name(database.settings), reader, await _privileges(session), await CascadeRules.of(session)
+            )
 
     async def inventory(self, session: Session) -> Inventory:
         """Return the objects of the application's database. Raises Rejected unless they are all visible."""
@@ -116,6 +120,8 @@ class MysqlCatalog(Catalog):
             raise Rejected("invalid_sql", f"The table {table} does not exist.")
         described, indexes, checks = await describe(session, schema, table)
         columns = {row[0]: self._column(session, name, row) for row in described}
+        if not session.is_mariadb:
+            columns |= await self._with_local_defaults(session, name, columns.values())
         uniques, expression_indexes = _unique_keys(indexes)
         required = (key for key in uniques.values() if all(columns[each].is_required for each in key))
         return Table(
@@ -131,7 +137,7 @@ class MysqlCatalog(Catalog):
             referenced_by=tuple(key for key in keys if key.parent == name),
             triggers=tuple([await self._followed(session, schema, each) for each in inventory.triggers[table]]),
             rights=self._rights(name, columns),
-            has_silent_cascades=True,
+            has_silent_cascades=not self.cascades.fires_triggers,
             checks=tuple(_check(row[0], row[1], is_mariadb=session.is_mariadb) for row in checks),
             expression_indexes=expression_indexes,
         )
@@ -155,6 +161,17 @@ class MysqlCatalog(Catalog):
             collation=collation or "",
             is_invisible="INVISIBLE" in extra,
         )
+
+    async def _with_local_defaults(self, session: Session, table: Name, columns: Iterable[Column]) -> dict[str, Column]:
+        """MySQL's catalog has a TIMESTAMP's default in the zone of the session that made it. DEFAULT() needs a row."""
+        found = {}
+        for column in columns:
+            is_fixed_time = column.base == "timestamp" and column.default.startswith(("'1", "'2"))
+            if is_fixed_time and not column.is_hidden and self._writer.allows("select", *table, column.name):
+                query = f"SELECT CONCAT(DEFAULT({quoted(column.name)})) FROM {quoted(*table)} LIMIT 1"  # noqa: S608 (quoted)
+                for (value,) in (await session.run(query)).rows:
+                    found[column.name] = replace(column, default=literal(value))
+        return found
 
     def _rights(self, table: Name, columns: Collection[str]) -> frozenset[str]:
         rights = {each for each in ACTIONS if any(self._writer.allows(each, *table, name) for name in columns)}
@@ -188,9 +205,14 @@ class MysqlCatalog(Catalog):
                     on_delete=on_delete,
                     on_update="restrict" if child == parent else on_update,  # InnoDB updates no table twice
                     is_deferred=False,
+                    name=constraint,
                 )
             )
         return found
+
+
+async def _privileges(session: Session) -> Privileges:
+    return Privileges(line for (line,) in (await session.run("SHOW GRANTS")).rows)
 
 
 def _default(column: Row, *, is_mariadb: bool) -> str:

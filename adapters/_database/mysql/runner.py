@@ -19,6 +19,7 @@ from adapters._database.preview.inserts import derive
 from adapters._database.preview.prediction import Effect, Mode, SetDigest, list_rows
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, Unknown, pick
+from adapters._database.rows.references import References
 from adapters._database.write.runner import StatementRunner
 from adapters._database.write.verification import (
     CHANGED,
@@ -47,7 +48,9 @@ class MysqlRunner(StatementRunner):
         own = [change for change in actual.changes if not change.cause]
         inserter = Inserter(self.source, effect.table)
         written: list[RowChange] = []
-        for batch in batches(own):
+        # The preview has checked the keys for this order of the rows, which one statement would not keep.
+        is_ordered = effect.action == "delete" and any((await References.among(self.source, actual.changes)).blocking())
+        for batch in ([change] for change in own) if is_ordered else batches(own):
             written += await self._write(effect, batch, inserter)
         return await self._read_back(effect, [*written, *(change for change in actual.changes if change.cause)])
 

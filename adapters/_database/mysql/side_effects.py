@@ -10,10 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field, replace
-from typing import Self
+from typing import Self, cast
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.mysql.catalog import MysqlCatalog
 from adapters._database.mysql.table_comparison import TableComparison
 from adapters._database.mysql.trigger_writes import TriggerWrites, trigger_writes
 from adapters._database.rows.catalog import Table
@@ -48,11 +49,13 @@ class MysqlMonitor(Monitor):
         reach = await trigger_writes(self.writer, events)
         if not reach.tables:
             return []
-        missed = await _handler_counts(self.writer.session) - self.baseline - _own_counts(listed)
+        counts_cascades = cast("MysqlCatalog", self.writer.catalog).cascades.is_in_server
+        counted = [change for change in listed if counts_cascades or not change.cause]
+        missed = await _handler_counts(self.writer.session) - self.baseline - _own_counts(counted)
         effects, has_all_new_rows = await self._compare(reach, listed, {root for root, _ in unlisted})
         effects = [replace(each, counts=excess(each.table, each.counts, expected)) for each in effects]
         if not unlisted:  # of other rows, it is not known how many the counters include
-            for each in (each for each in effects if each.table not in reach.cascaded):
+            for each in (each for each in effects if counts_cascades or each.table not in reach.cascaded):
                 self.found |= Counts({(each.table.root, action): count for action, count in each.counts.items()})
             for (_, action), count in self.found.items():
                 missed[action] -= count
@@ -87,8 +90,8 @@ async def _handler_counts(session: Session) -> Counter[Action]:
 
 
 def _own_counts(listed: Sequence[RowChange]) -> Counter[Action]:
-    """The counters leave out cascades, and updates that change nothing."""
-    return Counter(change.action for change in listed if not change.cause and change.alters(change.written))
+    """The counters leave out updates that change nothing."""
+    return Counter(change.action for change in listed if change.alters(change.written))
 
 
 def _settled(effect: TableEffect, reach: TriggerWrites, missed: Counter[Action], has_all_new_rows: bool) -> TableEffect:

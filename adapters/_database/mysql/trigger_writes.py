@@ -43,9 +43,12 @@ async def trigger_writes(source: RowSource, events: Iterable[tuple[Table, Action
                 seen.add((table, action))
                 pending.append((table, action))
             chains, _ = await paths(source, table, action, ())
-            for *_, link in chains:  # cascades fire no triggers
+            for *_, link in chains:
                 reach.tables.setdefault(link.child, set()).add(link.action)
                 reach.cascaded.add(link.child)
+                if not link.child.has_silent_cascades and (link.child, link.action) not in seen:
+                    seen.add((link.child, link.action))
+                    pending.append((link.child, link.action))
     return reach
 
 

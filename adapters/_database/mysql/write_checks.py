@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 from typing import Final
 
 from adapters._database.connection.client import Database
+from adapters._database.mysql.cascades import first_failure
 from adapters._database.mysql.catalog import MysqlCatalog
 from adapters._database.mysql.json_values import warn_of_typed_values
 from adapters._database.mysql.long_values import unrestorable
 from adapters._database.mysql.names import quoted
 from adapters._database.mysql.row_order import require_valid_order
+from adapters._database.preview.deletion_order import check_deletion_order
 from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.preview.reversibility import REVERSE
 from adapters._database.preview.write_checks import WriteChecks
@@ -37,10 +40,10 @@ class MysqlWriteChecks(WriteChecks):
         inventory = await self._catalog.inventory(self._source.session)
         if engine := inventory.other_engines.get(table.name):
             raise Rejected("unsupported_table", f"This changes {_without_rollback((table.schema, table.name), engine)}")
-        for trigger in effect.triggers:
-            if problem := await self._lasting_write(table, trigger):
+        for trigger, own in effect.triggers.items():
+            if problem := await self._lasting_write(own, trigger):
                 raise Rejected("unsupported_table", problem)
-            if unseen := self._unseen(table, trigger):
+            if unseen := self._unseen(own, trigger):
                 effect.warnings.append(f"{unseen} What that writes outside InnoDB would stay after a rollback.")
         if lack := _lack(table, effect.action, effect.written) or _lack(table, "update", effect.updated):
             raise Rejected("permission_denied", lack)
@@ -49,6 +52,7 @@ class MysqlWriteChecks(WriteChecks):
         await warn_of_typed_values(self._database, self._source, effect)
         if effect.mode is Mode.LISTED:
             await require_valid_order(self._source, table, [each for each in effect.changes if not each.cause])
+        await check_deletion_order(self._source, effect, partial(first_failure, rules=self._catalog.cascades))
         effect.notes += [*_timestamp_notes(effect), *_cascade_notes(effect)]
         if _can_cascade(effect) and not inventory.owner.allows_everywhere("trigger"):
             effect.notes.append(_OTHER_DATABASES)
@@ -141,7 +145,7 @@ def _timestamp_notes(effect: Effect) -> Iterator[str]:
 
 def _cascade_notes(effect: Effect) -> Iterator[str]:
     events = dict.fromkeys((each.table, each.action) for each in effect.changes if each.cause)
-    if skipped := _trigger_names(events):
+    if skipped := _trigger_names(event for event in events if event[0].has_silent_cascades):
         yield f"Rows that a foreign key changes do not fire their triggers: {skipped}."
     fired_by_undo = _trigger_names((table, REVERSE[action]) for table, action in events)
     if effect.action == "delete" and fired_by_undo:

@@ -8,9 +8,11 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 
 from adapters._database.connection.client import Database
+from adapters._database.postgresql.cascade_order import first_failure
 from adapters._database.postgresql.session_values import null_from_session
 from adapters._database.postgresql.write_policies import filter_notes, judge, missing_policy, naming_failed_policies
 from adapters._database.postgresql.writer_rights import Gap, WriterRights
+from adapters._database.preview.deletion_order import check_deletion_order
 from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.catalog import Table
@@ -44,6 +46,7 @@ class PostgresqlWriteChecks(WriteChecks):
             raise Rejected("constraint_violated", null)
         await self._require_policies(effect, [each for each in effect.changes if not each.cause], is_cascade=False)
         await self._require_policies(effect, [each for each in effect.changes if each.cause], is_cascade=True)
+        await check_deletion_order(self._source, effect, first_failure)
 
     async def _null(self, table: Table, action: Action, columns: Collection[str]) -> str:
         return await null_from_session(self._database, self._source, table, action, columns)

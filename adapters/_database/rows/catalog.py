@@ -104,6 +104,7 @@ class ForeignKey:
     on_delete: Referential
     on_update: Referential
     is_deferred: bool
+    name: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
