@@ -19,7 +19,7 @@ from adapters._kubernetes.settings import Settings
 from remit import Secret
 
 SETTINGS: Final = Settings(
-    server="https://cluster.invalid", namespaces=("shop",), credential=Secret("unused-credential")
+    server="https://cluster.invalid", namespaces=("shop",), credential=Secret("unused-credential"), wait_ready_s=0
 )
 """The server is never contacted."""
 _API_VERSION: Final = "apps/v1"

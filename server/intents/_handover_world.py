@@ -158,6 +158,8 @@ class HandoverSchedule(WatchedSchedule):
                 self._cluster.label(_LABELS | {"added": None}, "kubectl")
             case "delete" | "replace":
                 self._cluster.stored = None
+            case _:
+                return
         if self._world.interference == "replace":
             self._cluster.create(_LABELS, "helm")
 
