@@ -1,4 +1,4 @@
-"""Database changes of a release, which also made the logins and the markers, are finished and undone by today's code."""
+"""Today's code finishes and undoes the database changes of a release, which also made the logins and the markers."""
 
 import pytest
 

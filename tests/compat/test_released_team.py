@@ -42,6 +42,16 @@ def list_people(home):
     return run(home, "people", "ls")["people"]
 
 
+async def link_accounts(home, provider, approver, removed):
+    run(home, *setup_command(provider, home.path.parent), "--use", "staff", "--approve", "dba=shop")
+    provider.set_account(approver.subject, "staff", "dba")
+    provider.set_account(removed.subject, "staff")
+    await approver.enrolls()
+    run(home, "sso", "confirm", approver.subject, approver.enrolled["code"])
+    await removed.enrolls()
+    run(home, "people", "remove", removed.subject)
+
+
 async def propose_credit(server, home, amount):
     async with http_agent(f"{server.url}/mcp", home.token.read_text().strip()) as agent:
         change = arguments(f"UPDATE account SET credit = credit + {amount} WHERE id = {amount}")
@@ -61,13 +71,7 @@ async def test_released_people_invitations_and_sign_on_links_keep_working(releas
         ann, ben, carla, dan, eva, finn = people = [Colleague(server, provider, name) for name in names]
         try:
             server.start(*server.sharing_options)
-            run(old, *setup_command(provider, tmp_path), "--use", "staff", "--approve", "dba=shop")
-            provider.set_account("eva", "staff", "dba")
-            provider.set_account("finn", "staff")
-            await eva.enrolls()
-            run(old, "sso", "confirm", "eva", eva.enrolled["code"])
-            await finn.enrolls()
-            run(old, "people", "remove", "finn")
+            await link_accounts(old, provider, approver=eva, removed=finn)
             await ann.joins(invite(old, "ann", "--approve", "--system", "shop"))
             await ben.joins(invite(old, "ben", "--use"))
             run(old, "people", "confirm", "ann", ann.code, "ben", ben.code)
