@@ -31,15 +31,17 @@ class _Reference:
     is_new: bool
 
 
-async def judge_deferred_keys(source: RowSource, changes: Sequence[RowChange]) -> list[str]:
-    """Raises Rejected if a row will lack its parent. Returns warnings for those that may. The overlay has the changes."""
+async def judge_deferred_keys(
+    source: RowSource, changes: Sequence[RowChange], *, advice: str = _SAME_CALL
+) -> list[str]:
+    """Raises Rejected if a row will lack its parent, and returns warnings if it may. The overlay has the changes."""
     warnings = []
     async for reference in _references(source, changes):
         if (values := await _dangling(source, reference)) is None:
             continue
         problem = _problem(source, reference, values)
         if _is_certain(source, reference, values):
-            raise Rejected("constraint_violated", f"{problem} {_SAME_CALL}")
+            raise Rejected("constraint_violated", f"{problem} {advice}".strip())
         warnings.append(f"{problem} {_UNLESS_FIXED}")
     return warnings
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from adapters._database.preview.constraints import require_valid_rows
+from adapters._database.preview.deferred_keys import judge_deferred_keys
 from adapters._database.rows import display
-from adapters._database.rows.cascades import Cascade, follow
+from adapters._database.rows.cascades import Cascade, Link, follow
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, Unknown, by_table, pick
 from adapters._database.rows.hidden_errors import without_hidden_values
@@ -47,15 +49,24 @@ async def plan_reversal(source: RowSource, saved: Saved, attribution: Attributio
             changes = await _reversed(source, step)
             cascade = await _follow(source, saved, changes)
             source.overlay.apply(list(cascade.changes.values()), sees_hidden=True)
-            try:
+            with _as_unrestorable():
                 await require_valid_rows(source, changes)
-            except Rejected as error:
-                if error.code != "constraint_violated":
-                    raise
-                raise Rejected(CHANGED_SINCE, f"The rows cannot be restored any more. {error.message}") from None
             reversal.steps.append(changes)
             reversal.cascades.append(cascade)
+        if not saved.blocked_by:  # those rows were written by triggers, so the overlay does not have their reversal
+            with _as_unrestorable():
+                await judge_deferred_keys(source, reversal.changes, advice="")
     return reversal
+
+
+@contextmanager
+def _as_unrestorable() -> Iterator[None]:
+    try:
+        yield
+    except Rejected as error:
+        if error.code != "constraint_violated":
+            raise
+        raise Rejected(CHANGED_SINCE, f"The rows cannot be restored any more. {error.message}") from None
 
 
 def _changed(source: RowSource, table: Table, row: Row, what: str) -> Rejected:
@@ -148,7 +159,7 @@ async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange])
         raise Rejected(CHANGED_SINCE, "Many rows have come to refer to the rows of this command.") from None
     await Restorer.of(source.session.settings.kind)(source).require_safe(cascade)
     for link, parent in cascade.blockers:
-        if link.child.root not in saved.blocked_by and not (link.key.is_deferred and _is_own_table(saved, link.child)):
+        if link.child.root not in saved.blocked_by and not _may_be_repaired(saved, link, parent):
             raise _changed(source, parent.table, parent.before or {}, f"gained rows in {link.child.label}")
     for place, change in cascade.changes.items():
         if place in own:
@@ -159,6 +170,11 @@ async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange])
     return cascade
 
 
-def _is_own_table(saved: Saved, table: Table) -> bool:
-    """With a deferred key, a write can insert a child before its parent. The commit then decides."""
-    return any(change.table.root == table.root for change in saved.left)
+def _may_be_repaired(saved: Saved, link: Link, parent: RowChange) -> bool:
+    """With a deferred key, a write can insert a child before its parent, or replace a parent by one with its key."""
+    if not link.key.is_deferred:
+        return False
+    columns = link.key.parent_columns
+    old_rows = (change.before for step in saved.steps for change in step if change.table.root == link.parent.root)
+    is_replaced = any(row and all(row.get(name) == (parent.before or {})[name] for name in columns) for row in old_rows)
+    return is_replaced or any(change.table.root == link.child.root for change in saved.left)
