@@ -7,6 +7,7 @@ import json
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from decimal import Decimal
 from typing import Any, Final
 
 from execution.core._changes import Change, ChangeAction, ChangeValue
@@ -15,6 +16,11 @@ from execution.core._check_fields import ALL_CHANGES_FIELD
 PACKED_BYTES_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = (1_000, 100, 10)
 """If the list is too large, its values are cut at the first of these lengths that makes it fit."""
+_CUT_MARK: Final = "…"
+
+
+class DecimalText(str):
+    """A decimal number, with all the digits that it was given."""
 
 
 def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
@@ -44,15 +50,34 @@ def _cut(value: ChangeValue, mask: Callable[[str], str], chars_max: int) -> Any:
 def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> object:
     if value is None or isinstance(value, int | float):
         return value
+    if isinstance(value, Decimal):
+        return [format(value, "f")]  # no other field is stored as a list
     text = mask(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=str))
-    return text if len(text) <= chars_max else f"{text[:chars_max]}…"
+    return text if len(text) <= chars_max else text[:chars_max] + _CUT_MARK
 
 
 def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
     """Return the changes that the data of a call's checks holds. Empty if the page itself shows them all."""
     packed = (data[ALL_CHANGES_FIELD] for data in results if ALL_CHANGES_FIELD in data)
     return [
-        Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=before, after=after)
+        Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=_side(before), after=_side(after))
         for text in packed
         for action, kind, name, key, before, after in json.loads(zlib.decompress(base64.b64decode(text)))
     ]
+
+
+def _side(stored: Any) -> Any:
+    if not isinstance(stored, dict):
+        return stored
+    return {name: DecimalText(value[0]) if isinstance(value, list) else value for name, value in stored.items()}
+
+
+def count_cut_values(changes: Iterable[Change]) -> tuple[int, int]:
+    """Return how many values of an unpacked list were cut, and how many characters each has kept."""
+    sides = (side for change in changes for side in (change.before, change.after))
+    values = (value for side in sides for value in (side.values() if isinstance(side, Mapping) else [side]))
+    texts = [value for value in values if isinstance(value, str)]
+    kept = max(map(len, texts), default=0) - len(_CUT_MARK)  # only a cut value is longer than the limit
+    if kept not in _VALUE_CHARS_MAX:
+        return 0, 0
+    return sum(text[kept:] == _CUT_MARK for text in texts), kept

@@ -5,10 +5,11 @@ from __future__ import annotations
 import csv
 import io
 import json
+import math
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
-from execution.core._all_changes import unpack
+from execution.core._all_changes import DecimalText, count_cut_values, unpack
 from execution.core._changes import Change
 from execution.engine._group_preview import Preview
 from execution.store._groups import load_document
@@ -16,6 +17,8 @@ from execution.store.connection import Connection
 from server.admin._approval_export import _escape_csv_cell
 from server.admin._approval_request import RequestScreen
 from server.admin._plan_screen import PlanApprovalScreen
+
+_NULL: Final = "NULL"
 
 
 def signed_results(shown: RequestScreen) -> list[Mapping[str, Any]]:
@@ -44,6 +47,13 @@ def _as_fields(value: str | Mapping[str, Any] | None) -> Mapping[str, Any]:
     return {"text": value} if isinstance(value, str) else value or {}
 
 
+def cut_values_note(changes: Iterable[Change]) -> str:
+    """Return a sentence that says how many values are not stored in full. Empty if all are."""
+    count, kept = count_cut_values(changes)
+    values = "1 value is" if count == 1 else f"{count:,} values are"
+    return f"{values} cut after {kept:,} characters." if count else ""
+
+
 def matching(changes: Iterable[Change], text: str) -> list[Change]:
     """Return the changes whose name, fields or values contain the text, in any case."""
     wanted = text.casefold()
@@ -69,6 +79,17 @@ def as_csv(changes: Iterable[Change]) -> bytes:
     for change in changes:
         sides = [_as_fields(change.before), _as_fields(change.after)]
         for name in {**sides[0], **sides[1]} or [""]:
-            values = [_plain(side[name]) if name in side else "" for side in sides]
-            writer.writerow(map(_escape_csv_cell, [change.action.value, change.name, name, *values]))
+            values = [_csv_value(side[name]) if name in side else "" for side in sides]
+            writer.writerow([*map(_escape_csv_cell, [change.action.value, change.name, name]), *values])
     return text.getvalue().encode("utf-8-sig")
+
+
+def _csv_value(value: object) -> object:
+    """Return a null, a number or a truth value as it is. Text that looks like one gets an apostrophe."""
+    if value is None:
+        return _NULL
+    text = _plain(value)
+    if isinstance(value, int | DecimalText) or (isinstance(value, float) and math.isfinite(value)):
+        return text
+    escaped = str(_escape_csv_cell(text))
+    return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped

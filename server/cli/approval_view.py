@@ -17,7 +17,7 @@ from execution.core._all_changes import unpack
 from execution.core._tools import wrapped_tool_name
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
-from server.admin._all_changes import fields_of, signed_results
+from server.admin._all_changes import cut_values_note, fields_of, signed_results
 from server.admin._argument_layout import ArgumentBlock
 from server.admin._call_summary import summarize_call
 from server.admin._plan_screen import PlanApprovalScreen
@@ -142,12 +142,15 @@ def render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
 def _render_all_changes(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
     """A table of this many lines would take long to lay out, so each line carries its own bar."""
     lines = []
-    for change in unpack(signed_results(shown)):
+    changes = unpack(signed_results(shown))
+    for change in changes:
         values = "; ".join(f"{name}: {' → '.join(filter(None, sides))}" for name, *sides in fields_of(change))
         lines.append(" ".join(f"{change.action} {change.name}: {values}".split()))
     if lines:
         yield text_line("\nAll changes:", "bold")
         yield text_line("\n".join(f"  | {line}" for line in lines))
+    if note := cut_values_note(changes):
+        yield text_line(note, "dim")
 
 
 def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from execution.core._changes import Change
 from execution.store import registry
 from server.admin import approvals
-from server.admin._all_changes import as_csv, fields_of, load_all_changes, matching
+from server.admin._all_changes import as_csv, cut_values_note, fields_of, load_all_changes, matching
 from server.admin.lookup import find_status
 from server.console._export import _download_response
 from server.console._field_tables import GRID_COLUMNS_MAX, Cell, FieldTable, ObjectDiff
@@ -40,6 +40,7 @@ async def all_changes_page(visit: OperatorRequest) -> Response:
         search=search,
         total=len(changes),
         matches=len(found),
+        cut_note=await asyncio.to_thread(cut_values_note, changes),
         page=page,
         pages=pages,
         tables=_tables(found[(page - 1) * PAGE_CHANGES : page * PAGE_CHANGES]),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
 
 from execution.core._all_changes import unpack
 from execution.views._change_lists import signed_changes
@@ -13,15 +12,13 @@ from server.admin._all_changes import signed_results
 from server.exits import CommandFailed
 from server.installation import Installation
 
-_COMPARED_MAX: Final = 20
-
 
 async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: Sequence[str]) -> list[str]:
     """Return the first of the earlier commands that may conflict. Calls that list all their objects must share one."""
     own = _objects(shown)
     if own is None:
         return list(earlier[:1])
-    for command_id in earlier[:_COMPARED_MAX]:
+    for command_id in earlier:
         with suppress(CommandFailed):  # someone has just decided it
             other = _objects(await approvals.load_pending_approval(at, command_id))
             if other is None or not own.isdisjoint(other):

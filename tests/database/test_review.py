@@ -207,7 +207,7 @@ async def test_every_row_can_be_reached_on_a_phone_until_it_is_erased(lite, tmp_
         assert await window.accessibility_faults() == []
         download = await window.wait_for(f"fetch('{own}.csv').then((r) => r.text()).then(arguments[0])")
         rows = list(csv.reader(io.StringIO(download)))
-        assert (len(rows), rows[7]) == (1501, ["change", "product 7 (Lamp 7)", "price", "'7.59", "'0.01"])
+        assert (len(rows), rows[7]) == (1501, ["change", "product 7 (Lamp 7)", "price", "7.59", "0.01"])
 
         unrelated = await agent.propose(TOOL, arguments("UPDATE customer SET email = 'a' WHERE id = 41"))
         assert "overtakes" not in await page(f"/approvals/{unrelated['command_id']}")
