@@ -16,6 +16,7 @@ from adapters._database.mysql.row_order import require_valid_order
 from adapters._database.preview.deletion_order import check_deletion_order
 from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.preview.reversibility import REVERSE
+from adapters._database.preview.undo_triggers import needs_update
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.catalog import Name, Table, Trigger
 from adapters._database.rows.display import joined
@@ -63,7 +64,8 @@ class MysqlWriteChecks(WriteChecks):
             reverse = REVERSE[action]
             if lack := _lack(table, reverse, written or table.columns):
                 found[table] = f"An undo would fail. {lack}"
-            for trigger in table.fired_by(reverse):
+            corrections = table.fired_by("update") if needs_update(table, reverse) else []
+            for trigger in (*table.fired_by(reverse), *corrections):
                 if problem := await self._lasting_write(table, trigger):
                     found[table] = f"An undo would not be safe. {problem}"
             if action == "insert" and (child := await self._unreadable_child(table)):

@@ -89,7 +89,7 @@ class _Search:
         self._refilled = {table for table, action, _ in own if action == "insert"}
         for table, action, written in own:
             await self._visit((table, action, written), is_nested=False)
-            if _needs_update(table, action):
+            if needs_update(table, action):
                 await self._visit((table, "update", tuple(table.columns)), is_nested=False)
         return self._found
 
@@ -152,7 +152,7 @@ class _Search:
             return None
 
 
-def _needs_update(table: Table, action: Action) -> bool:
+def needs_update(table: Table, action: Action) -> bool:
     """An undo corrects what a trigger alters in a restored row, and may detach a row from itself to delete it."""
     if action == "insert":
         return any(trigger.is_before_row for trigger in table.fired_by("insert"))
