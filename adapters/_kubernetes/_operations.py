@@ -14,7 +14,7 @@ from adapters._kubernetes._dependents import Dependents, find_dependents
 from adapters._kubernetes._drafts import Draft, KubeCall, identity, record
 from adapters._kubernetes._dry_runs import BUSY, PAUSE_S, TRIES_MAX, Stale
 from adapters._kubernetes._fields import Object, dig
-from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, defined_kinds
+from adapters._kubernetes._kinds import DEFINITION, Address, defined_kinds
 from adapters._kubernetes._outcomes import has_landed, result_of
 from adapters._kubernetes._previews import preview_of
 from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
@@ -26,6 +26,7 @@ from adapters._kubernetes.handover_requests import as_single_request, hand_over
 from adapters._kubernetes.managed_fields import entries_of
 from adapters._kubernetes.omitted_fields import staying_fields
 from adapters._kubernetes.startups import startup_of
+from adapters._kubernetes.undo_scope import as_saved, saved_scope, with_scope
 from remit import Incomplete, Preview, Rejected, Result, Unavailable
 
 POLL_S: Final = 0.25
@@ -55,10 +56,7 @@ class Operation:
         if deletes and not await call.client.may("delete", draft.address):
             raise Rejected("forbidden", f"Remit's account may not delete {draft.address}.")
         dependents = await find_dependents(call, draft) if deletes else Dependents()
-        is_container = draft.address.kind.label in (NAMESPACE, DEFINITION)
-        if call.original is not None and is_container and dependents.lasting:
-            message = f"Deleting {draft.address} would also delete {dependents.lasting[0]}, which was added since."
-            raise Rejected(self.changed, message)
+        draft, dependents = await with_scope(call, draft, dependents)
         draft = replace(draft, staying=tuple(await staying_fields(call.client, draft)))
         preview = await preview_of(call, draft, dependents)
         record(call, replace(draft, after=settled(draft)))
@@ -70,6 +68,7 @@ class Operation:
         metadata = dig(draft.before, "metadata") or {}
         saved = {key: metadata.get(key) for key in ("uid", "resourceVersion", "generation")}
         saved |= {"manager": draft.request.manager, "is_final_removal": is_final_removal(draft)}
+        saved |= await saved_scope(call, draft)
         if draft.before is not None:
             saved["identity"] = identity(draft.before)
         if handover := handover_of(draft):
@@ -101,7 +100,7 @@ class Operation:
 
     async def _send(self, call: KubeCall) -> Result:
         for _ in range(TRIES_MAX):
-            draft = await self._approved_draft(call)
+            draft = as_saved(call, await self._approved_draft(call))
             address = draft.address
             if draft.changes_nothing:
                 return report_dropped(result_of(call, address, draft.before), draft)

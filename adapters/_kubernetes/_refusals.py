@@ -12,6 +12,7 @@ from adapters._kubernetes.client import Response
 from remit import Rejected, Unavailable
 
 _CODES: Final = {403: "forbidden", 404: "not_found", 409: "conflict", 410: "expired", 413: "too_large"}
+CHANGED_SINCE: Final = "changed_since"
 NO_ROUTE: Final = "The response was HTTP 404, but not from the Kubernetes API. A gateway may be unable to reach it."
 _TRANSIENT: Final = re.compile(r"failed calling webhook|etcdserver|rpc error|deadline exceeded|connection refused")
 _ECHOED_VALUE: Final = re.compile(r'Invalid value: ("(?:[^"\\]|\\.){200,}"|[\w.&]*\{.{200,}\})(?=: )', re.DOTALL)

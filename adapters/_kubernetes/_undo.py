@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final
 
 from adapters._kubernetes._arguments import ApplyArguments
 from adapters._kubernetes._content import LAST_APPLIED, recreatable, visible, with_record_of, without_addresses
 from adapters._kubernetes._drafts import RESTORED_BY, Draft, KubeCall, identity, starting_point
 from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes._fields import Object, Overlap, carry_over, differences, dig, matches
-from adapters._kubernetes._kinds import Address
+from adapters._kubernetes._kinds import NAMESPACE, Address
 from adapters._kubernetes._operations import original_address
+from adapters._kubernetes._refusals import CHANGED_SINCE as CHANGED_SINCE
 from adapters._kubernetes._requests import Request, Verb, replacement
 from adapters._kubernetes.edits import comparable, controller_annotations, is_autoscaled, without_replicas
+from adapters._kubernetes.undo_scope import sparing_claims
 from remit import Rejected
-
-CHANGED_SINCE: Final = "changed_since"
 
 
 async def draft_undo(call: KubeCall) -> Draft:
@@ -25,7 +24,7 @@ async def draft_undo(call: KubeCall) -> Draft:
     address = await original_address(call)
     live, current, earlier = await starting_point(call, address)
     if saved["after"] is None:
-        if current is not None:
+        if current is not None and not _is_releasing_dependents(current):
             raise _changed(address, "exists again")
         return await _recreate(call, address, live)
     is_gone = current is None or dig(current, "metadata", "deletionTimestamp")
@@ -38,7 +37,8 @@ async def draft_undo(call: KubeCall) -> Draft:
         raise _changed(address, "was replaced by another object of that name")
     if saved["before"] is None:
         _require_as_created(call, address, current)
-        return Draft(address=address, request=Request(Verb.DELETE), before=current, after=None, pin=pin)
+        draft = Draft(address=address, request=Request(Verb.DELETE), before=current, after=None, pin=pin)
+        return await sparing_claims(call, draft) if address.kind.label == NAMESPACE else draft
     updates_record = isinstance(call.args, ApplyArguments)
     left, target, now = saved["after"], saved["before"], visible(address.kind, current)
     if updates_record and _record(left) != _record(now):  # kubectl has applied a file since, and its record stays
@@ -52,6 +52,12 @@ async def draft_undo(call: KubeCall) -> Draft:
     draft = Draft(address=address, request=request, before=current, after=after, pin=pin)
     draft = replace(draft, updates_record=updates_record, former_owners=tuple(saved.get("owners", ())))
     return await (dry_run_in_plan(call, draft, live) if earlier else dry_run(call, draft, live))
+
+
+def _is_releasing_dependents(stored: Object) -> bool:
+    """A deletion that keeps the dependents ends only when the garbage collector has removed their owner references."""
+    metadata = stored["metadata"]
+    return bool(metadata.get("deletionTimestamp")) and metadata.get("finalizers") == ["orphan"]
 
 
 def _record(content: Object) -> str | None:

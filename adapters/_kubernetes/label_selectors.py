@@ -14,7 +14,7 @@ def selects(selector: Object | None, labels: Object | None) -> bool:
 
 def _meets(expression: Object, labels: Object) -> bool:
     operator = expression.get("operator")
-    key = expression.get("key")
+    key = expression["key"]
     if operator in ("In", "NotIn"):
-        return (labels.get(str(key)) in (expression.get("values") or ())) == (operator == "In")
-    return (key in labels) == (operator == "Exists")
+        return bool((labels.get(key) in (expression.get("values") or ())) == (operator == "In"))
+    return bool((key in labels) == (operator == "Exists"))
