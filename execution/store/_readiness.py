@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
-from typing import Final
+from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, Select, select
 
 from execution.core._attachments import AttachmentKind
-from execution.core._groups import link_of
+from execution.core._groups import is_group, link_of
 from execution.core._readiness import Observation
+from execution.core.command import Command
 from execution.core.states import State
 from execution.store import registry, schema
 from execution.store._attention import _is_recent
@@ -24,6 +25,14 @@ _DOCUMENTS: Final = (
     .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, _ATTACHED.sha256 == schema.ARTIFACTS.c.sha256)
     .where(_ATTACHED.kind == AttachmentKind.READINESS.value)
 )
+
+
+class StuckWrite(NamedTuple):
+    """`job` is the plan that `call` belongs to, or the call itself."""
+
+    call: Command
+    job: Command
+    seen: Observation
 
 
 def load_observation(conn: Connection, root_id: str) -> Observation | None:
@@ -41,18 +50,23 @@ def recent_writes(conn: Connection, tenant: str, systems: Collection[str], since
 
 def stuck_jobs(conn: Connection, tenant: str, since_ms: int) -> list[str]:
     """Return the recent commands that got stuck since that time and were not undone. A plan stands for its calls."""
+    return list(dict.fromkeys(each.job.command_id for each in stuck_writes(conn, tenant, since_ms)))
+
+
+def stuck_writes(conn: Connection, tenant: str, since_ms: int) -> list[StuckWrite]:
+    """Return the writes that got stuck since that time, newest first, unless they were undone or their plan runs."""
     recent = select(C.command_id).where(_is_recent(tenant), C.state == State.SUCCESS.value)
     observed = _observations(conn, _DOCUMENTS.where(_ATTACHED.root_id.in_(recent)).order_by(_ATTACHED.seq))
-    jobs = []
+    found = []
     for root_id, seen in sorted(observed.items(), key=lambda each: -each[1].since_ms):
         root = registry.find(conn, root_id) if seen.needs_attention and seen.since_ms > since_ms else None
-        if root is None or undone_by(conn, root):
+        if root is None or is_group(root) or undone_by(conn, root):
             continue
         link = link_of(root)
         job = registry.find(conn, link.group_id) if link else root
-        if job is not None and job.state is State.SUCCESS:
-            jobs.append(job.command_id)
-    return list(dict.fromkeys(jobs))
+        if job is not None and job.is_terminal:
+            found.append(StuckWrite(root, job, seen))
+    return found
 
 
 def _observations(conn: Connection, documents: Select[str, bytes]) -> dict[str, Observation]:

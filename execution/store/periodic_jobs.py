@@ -15,6 +15,7 @@ LOG: Final = "log"
 QUESTIONS: Final = "questions"
 RETENTION: Final = "retention"
 RETURNED_TOKENS: Final = "returned_tokens"
+STUCK_WRITES: Final = "stuck_writes"
 WORKER: Final = "worker"
 """The job name for worker heartbeats."""
 

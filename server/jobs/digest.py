@@ -17,12 +17,14 @@ from typing import Final, NamedTuple, TypeAlias
 from capabilities.issuer import RiskClass
 from execution.core._groups import is_group
 from execution.core._person import agent_with_person, person_of, requester_of
+from execution.core._readiness import FOLLOW_MS
 from execution.core._undo import undoes
 from execution.core.command import Command
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.ports.alerts import Alert, Notifier
 from execution.store import pending, periodic_jobs, registry, token_replays
+from execution.store._readiness import StuckWrite, stuck_writes
 from execution.store.connection import Connection
 from execution.store.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.errors import StoreError
@@ -45,6 +47,8 @@ IDLE_TURNS: Final = 3
 WRITTEN_WITHIN_MS: Final = 10_000
 """Newer items wait for the next alert, because a row is committed slightly after its timestamp."""
 CAUGHT_UP_MS: Final = 60_000
+STUCK_FOR_S: Final = 60.0
+"""Unless the connector gives a time, a write raises an alert once it has been stuck for this long."""
 JOURNAL_DOWN_S: Final = 60.0
 """Shorter outages of the journal, such as a restart, raise no alert."""
 _JOURNAL_BACK_ALERT: Final = Alert(kind="journal.available", summary="the journal is available again")
@@ -255,6 +259,37 @@ def _describe_replayed_tokens(conn: Connection, found: tuple[ReplayedToken, ...]
         yield f"{whose}: {token.code} at {format_timestamp(token.at_ms)}. Commands accepted with it: {used}; {undo}"
 
 
+def _stuck_writes_alert(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:
+    """A connector's reason is a fixed sentence. The system's own explanation stays on the command's page."""
+    if not settings.intent:
+        return None
+    stuck = stuck_writes(conn, settings.gateway.tenant, until_ms - FOLLOW_MS)
+    fresh = {each.job.command_id: each for each in stuck if after_ms < _confirmed_ms(each) <= until_ms}
+    if not fresh:
+        return None
+    summary = "1 change was made but is stuck" if len(fresh) == 1 else f"{len(fresh)} changes were made but are stuck"
+    lines = tuple(_describe_stuck_write(each, settings) for each in fresh.values())
+    linked = list(fresh)[:PAGES_MAX]
+    pages = tuple(_numbered_pages("See why it is stuck", "commands", linked))
+    changes = tuple(f"Stuck: {describe_change(conn, each)}" for each in linked if settings.alerts.titles)
+    return Alert(kind="commands.stuck", summary=summary, lines=lines, pages=pages, changes=changes), until_ms
+
+
+def _confirmed_ms(stuck: StuckWrite) -> int:
+    """Return when the command had ended and the obstacle had lasted, since many go away by themselves."""
+    confirm_s = stuck.seen.readiness.confirm_s
+    lasted_ms = stuck.seen.since_ms + int((STUCK_FOR_S if confirm_s is None else confirm_s) * 1000)
+    return max(lasted_ms, stuck.job.completed_at_ms or 0)
+
+
+def _describe_stuck_write(stuck: StuckWrite, settings: Settings) -> str:
+    since = format_timestamp(stuck.seen.since_ms)
+    line = (
+        f"A change in {_system_name(stuck.call)} has been stuck since {since}. {stuck.seen.readiness.reason}".rstrip()
+    )
+    return line if settings.team.is_shared else f"{line} Run `remit show {stuck.job.command_id}`."
+
+
 def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:
     held = held_back_bytes(conn.engine)
     if held <= WAL_BYTES_MAX:
@@ -267,5 +302,6 @@ def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until
 _TOPICS: Final[dict[str, Topic]] = {
     periodic_jobs.QUESTIONS: _pending_work_alert,
     periodic_jobs.RETURNED_TOKENS: _replayed_tokens_alert,
+    periodic_jobs.STUCK_WRITES: _stuck_writes_alert,
     periodic_jobs.LOG: _wal_growth_alert,
 }
