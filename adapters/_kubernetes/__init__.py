@@ -9,8 +9,9 @@ from adapters._kubernetes._api import Api
 from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, PatchArguments, split_manifest
 from adapters._kubernetes._operations import Operation
 from adapters._kubernetes._previews import Facts
-from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch
+from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch, is_still_deleted
 from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
+from adapters._kubernetes.deletion import Deletion
 from adapters._kubernetes.ownership_check import find_conflicts
 from adapters._kubernetes.readiness import read_readiness
 from adapters._kubernetes.settings import Settings, target
@@ -79,7 +80,8 @@ connector: Final = Connector(
             arguments=DeleteArguments,
             title=_titles.delete_title,
             is_idempotent=True,
-            **Operation(draft_delete).functions(),
+            still_shows=is_still_deleted,
+            **Deletion(draft_delete).functions(),
             **_EVERY_WRITE,
         ),
     ),

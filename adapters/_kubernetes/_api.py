@@ -129,10 +129,12 @@ class Api:
         """Ask whether the account may make a request that has no dry run. If the server cannot tell, assume so."""
         return await self.permission(verb, address) is not False
 
-    async def permission(self, verb: str, address: Address) -> bool | None:
+    async def permission(self, verb: str, address: Address, subresource: str = "") -> bool | None:
         """Return whether the account may make a request, or None if the server does not review access."""
         attributes = {"verb": verb, "group": address.kind.group, "resource": address.kind.plural}
         attributes |= {"namespace": address.namespace, "name": "" if verb == "create" else address.name}
+        if subresource:
+            attributes |= {"subresource": subresource, "name": address.name}
         if address.kind.label == NAMESPACE and verb != "create":
             attributes["namespace"] = address.name
         body = json.dumps({"spec": {"resourceAttributes": attributes}}).encode()

@@ -68,6 +68,8 @@ class ObjectArguments(Arguments):
 
 class DeleteArguments(ObjectArguments):
     keep_dependents: bool = Field(False, description="Keep the objects that it owns, like --cascade=orphan.")
+    force: bool = Field(False, description="Remove a pod at once, such as one that is stuck in Terminating.")
+    wait_ready_seconds: WaitReadySeconds = None
 
 
 class PatchArguments(ObjectArguments):

@@ -39,6 +39,7 @@ class Draft:
         staying: The fields that stay although that manifest omits them.
         updates_record: It also updates kubectl's copy of the last manifest, which is not shown as a change.
         former_owners: For an undo, the managedFields from before the original write.
+        awaits_replacement: It deletes a pod, and a plan goes on only once another is ready in its place.
     """
 
     address: Address
@@ -57,12 +58,17 @@ class Draft:
     staying: tuple[str, ...] = ()
     updates_record: bool = False
     former_owners: tuple[Object, ...] = ()
+    awaits_replacement: bool = False
 
     @property
     def action(self) -> ChangeAction:
         if self.after is None:
             return ChangeAction.DELETE
         return ChangeAction.CREATE if self.before is None else ChangeAction.CHANGE
+
+    @property
+    def deletes_pod(self) -> bool:
+        return self.address.kind.label == "Pod" and self.before is not None and self.after is None
 
     @cached_property
     def old(self) -> Object | None:

@@ -24,6 +24,8 @@ def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
     uid = dig(live, "metadata", "uid")
     is_approved_object = live is not None and (saved.get("uid") or call.approved.get("pin") or uid).startswith(uid)
     if state["action"] == ChangeAction.DELETE:
+        if is_approved_object and getattr(call.args, "force", False):  # it may have been terminating before
+            return bool(dig(live, "metadata", "deletionGracePeriodSeconds") == 0)
         return not is_approved_object or bool(dig(live, "metadata", "deletionTimestamp"))
     if state["action"] == ChangeAction.CREATE:
         if live is None and dig(saved, "after", "spec", "ttlSecondsAfterFinished") is None:

@@ -25,10 +25,13 @@ from adapters._kubernetes._drafts import Draft, KubeCall
 from adapters._kubernetes._fields import Object, dig, digest, fields_of
 from adapters._kubernetes._owners import ownership_notes
 from adapters._kubernetes.actions import later_actions, started_action
+from adapters._kubernetes.budgets import BREAKS_BUDGET, disruption_of
 from adapters._kubernetes.dangers import content_dangers, removals
 from adapters._kubernetes.dropped_fields import describe_dropped, with_unrestored_fields
 from adapters._kubernetes.list_items import ItemDiff
 from adapters._kubernetes.managed_objects import Managed, managed_objects, nested_deletions
+from adapters._kubernetes.replacements import replacing_controller
+from adapters._kubernetes.startups import is_held_back
 from adapters._kubernetes.traffic import traffic_after
 from adapters._kubernetes.undo_rights import why_undo_is_refused
 from remit import Change, ChangeAction, ChangeList, Fact, Preview
@@ -36,6 +39,10 @@ from remit import Change, ChangeAction, ChangeList, Fact, Preview
 NAMES_PER_KIND_MAX: Final = 10
 UNLISTED_KINDS_MAX: Final = 8
 CAUTION_CHARS_MAX: Final = 480
+_FORCED: Final = (
+    "The cluster does not wait for the pod's containers to stop. If its node still runs them, they and a replacement "
+    "may use the same name and data at once."
+)
 
 
 class Facts(BaseModel):
@@ -65,12 +72,27 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
             warning=_warning(draft),
             is_provisional=draft.is_provisional,
         )
-    return Preview(
+    preview = Preview(
         await _change_list(call, draft, dependents),
         state=state,
         facts=_facts(draft),
         warning=_warning(draft),
         is_provisional=draft.is_provisional,
+    )
+    return await _with_disruption(call, draft, preview)
+
+
+async def _with_disruption(call: KubeCall, draft: Draft, preview: Preview) -> Preview:
+    """Whether a pod can be spared depends on the others at that moment, so its approval pins the answer."""
+    disruption = await disruption_of(call, draft)
+    if not draft.deletes_pod:
+        changes = replace(preview.changes, notes=(*preview.changes.notes, *filter(None, [disruption.doubt])))
+        return replace(preview, changes=changes, warning=f"{disruption.warning} {preview.warning}".strip())
+    warned = preview.state | {BREAKS_BUDGET: True}
+    return replace(
+        preview,
+        state=warned if disruption.breaches else preview.state,
+        warning=f"{disruption.warning or disruption.doubt} {preview.warning}".strip(),
     )
 
 
@@ -109,6 +131,10 @@ async def _notes(call: KubeCall, draft: Draft, dependents: Dependents, *, is_und
             shown.append(recreation_note(draft, dependents))
     if draft.request.keeps_dependents:
         shown.append(kept_note(dependents))
+    if draft.deletes_pod and (controller := replacing_controller(draft.before)):
+        shown.append(f"It counts as ready once {controller['kind']} {controller['name']} has a ready pod in its place.")
+    if is_held_back(draft.old, draft.new):
+        shown.append("Its update strategy replaces no running pod, so the new template does not take effect yet.")
     if dependents.unlisted:
         shown.append(_incomplete_note(dependents))
     return shown
@@ -116,7 +142,8 @@ async def _notes(call: KubeCall, draft: Draft, dependents: Dependents, *, is_und
 
 def _warning(draft: Draft) -> str:
     dropped = describe_dropped(draft.dropped) if draft.dropped else ""
-    return f"{unseen_effect(draft)} {dropped}".strip()
+    forced = _FORCED if draft.request.is_forced else ""
+    return " ".join(filter(None, (forced, unseen_effect(draft), dropped)))
 
 
 def _name(draft: Draft) -> str:

@@ -21,6 +21,7 @@ from adapters._kubernetes.dropped_fields import with_dropped_fields
 from adapters._kubernetes.manifest_requests import creation_request, update_requests
 from adapters._kubernetes.passwords import check_masked_write
 from adapters._kubernetes.revisions import revision_to_restore
+from adapters._kubernetes.startups import startup_of
 from remit import Rejected
 
 DELETION_WAIT_S: Final = 60.0
@@ -103,13 +104,25 @@ async def draft_delete(call: KubeCall) -> Draft:
     _, before, earlier = await starting_point(call, address)
     if before is None:
         raise not_found(address)
-    if dig(before, "metadata", "deletionTimestamp"):
+    if call.args.force and address.kind.label != "Pod":
+        raise Rejected("invalid", f"Only a pod has a grace period that force can skip. Delete {address} without it.")
+    if dig(before, "metadata", "deletionTimestamp") and not (call.args.force and _is_in_grace_period(before)):
         raise _terminating(address, before)
     if call.args.keep_dependents and address.kind.label in (NAMESPACE, DEFINITION):
         raise Rejected("invalid", f"The cluster always deletes the objects of a {address.kind.label} with it.")
-    request = Request(Verb.DELETE, keeps_dependents=call.args.keep_dependents)
+    request = Request(Verb.DELETE, keeps_dependents=call.args.keep_dependents, is_forced=call.args.force)
     draft = Draft(address=address, request=request, before=before, after=None)
-    return _pinned(draft, earlier)
+    startup = startup_of(call, draft)
+    return _pinned(replace(draft, awaits_replacement=bool(startup and startup.wait_s)), earlier)
+
+
+async def is_still_deleted(call: KubeCall) -> bool | None:
+    """The `still_shows` of a deletion. Another object with the same name is a new target, whatever its state."""
+    uid = dig(await call.client.read((await address_of(call)).path), "metadata", "uid")
+    deleted = dig(call.saved, "uid") or dig(call.approved, "pin")
+    if uid is None:
+        return True
+    return bool(deleted.startswith(uid)) if deleted else None
 
 
 async def address_of(call: KubeCall) -> Address:
@@ -127,6 +140,8 @@ async def _manifest_address(call: KubeCall) -> Address:
     args: ApplyArguments = call.args
     manifest = args.body()
     metadata = manifest["metadata"]
+    if manifest["kind"] == "Eviction" and manifest["apiVersion"].startswith("policy/"):
+        raise Rejected("unsupported_kind", "To evict a pod, delete it. Remit checks its disruption budgets.")
     kind = await call.client.kind_of(manifest["apiVersion"], manifest["kind"], planned_kinds(call))
     namespace = metadata.get("namespace") or args.namespace
     if kind.is_namespaced and args.namespace not in ("", namespace):
@@ -215,7 +230,16 @@ def _is_stuck(call: KubeCall, stored: Object) -> bool:
     return call.accepted_at_ms / 1000 - due_s > DELETION_WAIT_S
 
 
+def _is_in_grace_period(stored: Object) -> bool:
+    """Whether a pod waits for its node to confirm that its containers have stopped."""
+    return bool(stored["metadata"].get("deletionGracePeriodSeconds"))
+
+
 def _terminating(address: Address, stored: Object) -> Rejected:
     finalizers = ", ".join(stored["metadata"].get("finalizers") or ())
     cause = f" It remains until these finalizers are removed: {finalizers}." if finalizers else ""
+    if finalizers:
+        cause += " If their controllers never do that, patch metadata.finalizers."
+    if address.kind.label == "Pod" and _is_in_grace_period(stored):
+        cause += " If its node is down and cannot confirm that it has stopped, delete it with force set to true."
     return Rejected("terminating", f"{address} is already being deleted.{cause}")

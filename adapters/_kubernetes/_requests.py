@@ -10,6 +10,7 @@ from typing import Any, Final
 from adapters._kubernetes._api import Api
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes._kinds import Address
+from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import Response
 
 MANAGER: Final = "remit"
@@ -34,6 +35,10 @@ _PATCH_TYPES: Final = {
 }
 
 
+class EvictionRefused(Exception):
+    """The pod's disruption budget allows no eviction now. Nothing was changed."""
+
+
 @dataclass(frozen=True, slots=True)
 class Request:
     verb: Verb
@@ -41,6 +46,8 @@ class Request:
     manager: str = MANAGER
     subresource: str = ""
     keeps_dependents: bool = False
+    is_forced: bool = False
+    evicts: bool = False
 
     async def dry_run(self, api: Api, address: Address, live: Object | None) -> Response:
         assert self.verb is not Verb.DELETE, "the options in a DELETE's body would replace dryRun, so it would delete"
@@ -55,8 +62,7 @@ class Request:
         # the fields would not count as applied, and a later manifest could not remove them.
         pins = {key: live["metadata"][key] for key in ("uid", "resourceVersion")} if live else {}
         if self.verb is Verb.DELETE:
-            options = {"preconditions": pins, "propagationPolicy": "Orphan" if self.keeps_dependents else "Background"}
-            return await api.http.request("DELETE", address.path, body=_encoded(options), is_write=True)
+            return await self._delete(api, address, pins)
         query = {"fieldManager": self.manager, "fieldValidation": "Strict"} | ({} if is_write else {"dryRun": "All"})
         if self.verb is Verb.POST:
             path = address.kind.path(address.namespace)
@@ -76,6 +82,20 @@ class Request:
             content_type=_PATCH_TYPES[self.verb],
             is_write=is_write,
         )
+
+    async def _delete(self, api: Api, address: Address, pins: Object) -> Response:
+        options: Object = {"preconditions": pins}
+        options["propagationPolicy"] = "Orphan" if self.keeps_dependents else "Background"
+        if self.is_forced:
+            options["gracePeriodSeconds"] = 0
+        if not self.evicts:
+            return await api.http.request("DELETE", address.path, body=_encoded(options), is_write=True)
+        metadata = {"name": address.name, "namespace": address.namespace}
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
+        response = await api.http.request("POST", f"{address.path}/eviction", body=_encoded(eviction), is_write=True)
+        if response.status == 429 and b"DisruptionBudget" in response.body:
+            raise EvictionRefused(refusal(response).message)
+        return response
 
 
 def replacement(address: Address, live: Object, content: Object) -> Request:

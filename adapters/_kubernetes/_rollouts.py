@@ -9,10 +9,24 @@ from typing import Final
 from adapters._kubernetes._api import Api
 from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import Address, Kind
-from adapters._kubernetes.pod_obstacles import Cause, Obstacle, clearest, condition, creation_obstacle, pod_obstacles
+from adapters._kubernetes.pod_obstacles import (
+    Cause,
+    Obstacle,
+    clearest,
+    condition,
+    creation_obstacle,
+    is_active,
+    pod_obstacles,
+)
 
 WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet")
 LISTED_MAX: Final = 500
+PAGES_MAX: Final = 10
+STALLED_S: Final = 600.0
+"""A rollout that makes no progress for this long is stuck, even without a known obstacle."""
+UNPROBED_S: Final = 10.0
+"""A container without a readiness probe counts as ready once it runs, even if it is about to crash."""
+_NO_DEADLINE_S: Final = 2**31 - 1
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _OPERATORS: Final = {"In": "{key} in ({values})", "NotIn": "{key} notin ({values})", "Exists": "{key}"}
 
@@ -30,6 +44,12 @@ class Counts:
     @property
     def is_finished(self) -> bool:
         return self.updated >= self.to_update and self.wanted == self.available == self.existing
+
+    @property
+    def progress(self) -> str:
+        """A sentence for the command's status."""
+        outdated = f" Up to date: {self.updated}." if self.updated < self.existing else ""
+        return f"{self.available} of {self.wanted} pods are available.{outdated}"
 
     def __str__(self) -> str:
         held = f" ({self.to_update} are to be updated)" if self.to_update < self.wanted else ""
@@ -59,6 +79,28 @@ def counts_of(kind: Kind, stored: Object) -> Counts:
     return Counts(wanted, existing, updated, available, max(wanted - held, 0))
 
 
+def holds_all_pods(content: Object | None) -> bool:
+    """Whether a workload's update strategy gives none of its running pods a new template."""
+    strategy = dig(content, "spec", "updateStrategy")
+    replicas = dig(content, "spec", "replicas")
+    partition = dig(strategy, "rollingUpdate", "partition") or 0
+    return replicas != 0 and (dig(strategy, "type") == "OnDelete" or partition >= (replicas or 1))
+
+
+def stall_limit_s(kind: Kind, stored: Object) -> float | None:
+    """Return how long it may make no progress, or None while Kubernetes keeps that time. It does not for scaling."""
+    deadline_s = dig(stored, "spec", "progressDeadlineSeconds")
+    if kind.label != "Deployment" or deadline_s in (None, _NO_DEADLINE_S):
+        return STALLED_S
+    is_timed = condition(stored, "Progressing").get("reason") not in (None, "NewReplicaSetAvailable")
+    return None if is_timed else float(deadline_s)
+
+
+def confirmation_s(pod_spec: Object) -> float | None:
+    """Return how long such pods must stay ready before a plan relies on them."""
+    return None if any("readinessProbe" in each for each in pod_spec["containers"]) else UNPROBED_S
+
+
 def rollout_state(kind: Kind, stored: Object) -> str:
     """Return a sentence, or nothing for a kind that has no rollouts."""
     if kind.label not in WORKLOADS:
@@ -68,6 +110,8 @@ def rollout_state(kind: Kind, stored: Object) -> str:
     counts = counts_of(kind, stored)
     if _is_overdue(stored):
         return f"The rollout has exceeded its deadline: {counts}."
+    if counts.is_finished and counts.updated < counts.wanted and holds_all_pods(stored):
+        return f"The rollout has not finished, and its update strategy replaces no pod: {counts}."
     return f"The rollout has {'finished' if counts.is_finished else 'not finished'}: {counts}."
 
 
@@ -98,19 +142,30 @@ async def rollout_obstacle(api: Api, address: Address, stored: Object) -> Obstac
         if counts.existing < counts.wanted:
             found += await creation_failures(api, address, stored, pods)
         pods = list(_without_replaced(address.kind, stored, pods))
-    return clearest([*found, *(each for pod in pods for each in pod_obstacles(pod))])
+    return clearest([*found, *(each for pod in filter(is_active, pods) for each in pod_obstacles(pod))])
 
 
 async def selected(
     api: Api, namespace: str, selector: Object, path: str = "/api/v1/namespaces/{}/pods"
 ) -> list[Object]:
     """Return the pods, or other objects, that a label selector matches. There are none if RBAC hides them."""
+    query = {"labelSelector": label_selector(selector), "limit": str(LISTED_MAX)}
+    found: list[Object] = []
+    for _ in range(PAGES_MAX):
+        page = await api.read_if_possible(path.format(namespace), query)
+        found += dig(page, "items") or ()
+        if not (token := dig(page, "metadata", "continue")):
+            break
+        query["continue"] = token
+    return found
+
+
+def label_selector(selector: Object) -> str:
     terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]
     for each in selector.get("matchExpressions") or ():
         form = _OPERATORS.get(each["operator"], "!{key}")
         terms.append(form.format(key=each["key"], values=",".join(each.get("values") or ())))
-    query = {"labelSelector": ",".join(terms), "limit": str(LISTED_MAX)}
-    return list(dig(await api.read_if_possible(path.format(namespace), query), "items") or ())
+    return ",".join(terms)
 
 
 def owned_by(owner: Object, objects: list[Object]) -> list[Object]:

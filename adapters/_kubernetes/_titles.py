@@ -44,7 +44,8 @@ def patch_title(args: PatchArguments, settings: Settings) -> str:
 
 def delete_title(args: DeleteArguments, settings: Settings) -> str:
     kept = " and keep what it owns" if args.keep_dependents else ""
-    return f"Delete {_describe(args.kind, args.namespace, args.name, settings)}{kept}"
+    verb = "Force-delete" if args.force else "Delete"
+    return f"{verb} {_describe(args.kind, args.namespace, args.name, settings)}{kept}"
 
 
 def _describe_manifest(manifest: Object, namespace: str, settings: Settings) -> str:

@@ -17,6 +17,7 @@ SAMPLE_KINDS: Final = {
     "ConfigMaps": {"resource": "configmaps"},
     "Secrets": {"resource": "secrets"},
 }
+_LIST_BUDGETS: Final = {"verb": "list", "group": "policy", "resource": "poddisruptionbudgets"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +28,7 @@ class NamespaceAccess:
     is_missing: bool
     reads: list[str]
     changes: list[str]
+    sees_budgets: bool
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,7 +62,13 @@ async def _namespace_access(client: KubeClient, name: str) -> NamespaceAccess:
         return [kind for kind, is_allowed in zip(SAMPLE_KINDS, allowed, strict=True) if is_allowed]
 
     is_missing = bool(scope) and (await client.request("GET", f"/api/v1/namespaces/{name}")).status == 404
-    return NamespaceAccess(name=name, is_missing=is_missing, reads=await kinds("get"), changes=await kinds("patch"))
+    return NamespaceAccess(
+        name=name,
+        is_missing=is_missing,
+        reads=await kinds("get"),
+        changes=await kinds("patch"),
+        sees_budgets=await _is_allowed(client, _LIST_BUDGETS | scope),
+    )
 
 
 async def _is_allowed(client: KubeClient, attributes: dict[str, str]) -> bool:

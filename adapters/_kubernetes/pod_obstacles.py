@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -12,6 +14,8 @@ _IMAGE_ERRORS: Final = frozenset(
     {"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError"}
 )
 _START_ERRORS: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
+_LOOP_RESTARTS_MIN: Final = 2
+_BRIEF_RUN_S: Final = 30.0
 
 
 class Cause(StrEnum):
@@ -30,10 +34,11 @@ class Cause(StrEnum):
 
 
 class Obstacle(NamedTuple):
-    """`detail` quotes the cluster."""
+    """`detail` quotes the cluster. `progress` says in Remit's words how far the rollout has come."""
 
     cause: Cause
     detail: str
+    progress: str = ""
 
 
 def condition(stored: Object, kind: str) -> Object:
@@ -43,6 +48,12 @@ def condition(stored: Object, kind: str) -> Object:
 
 def is_ready(pod: Object) -> bool:
     return condition(pod, "Ready").get("status") == "True" and not dig(pod, "metadata", "deletionTimestamp")
+
+
+def is_active(pod: Object) -> bool:
+    """Whether its controller counts it as a replica. An evicted pod stays listed until someone deletes it."""
+    has_ended = dig(pod, "status", "phase") in ("Succeeded", "Failed")
+    return not (has_ended or dig(pod, "metadata", "deletionTimestamp"))
 
 
 def creation_obstacle(message: str) -> Obstacle:
@@ -65,14 +76,14 @@ def pod_obstacles(pod: Object) -> Iterator[Obstacle]:
     scheduling = condition(pod, "PodScheduled")
     if scheduling.get("reason") == "Unschedulable":
         yield Obstacle(Cause.NO_NODE, f"{name}: {scheduling.get('message', 'Unschedulable')}")
+    is_last_run = dig(pod, "status", "phase") == "Failed" or dig(pod, "spec", "restartPolicy") == "Never"
     for group in ("initContainerStatuses", "containerStatuses"):
         for container in dig(pod, "status", group) or ():
-            if found := _container_obstacle(container):
+            if found := _container_obstacle(container, is_last_run=is_last_run):
                 yield Obstacle(found.cause, f"{name}, container {container['name']}: {found.detail}")
 
 
-def _container_obstacle(status: Object) -> Obstacle | None:
-    """A container in a crash loop runs briefly between its waits, so its last exit counts too."""
+def _container_obstacle(status: Object, *, is_last_run: bool) -> Obstacle | None:
     waiting = dig(status, "state", "waiting") or {}
     said = ": ".join(filter(None, (waiting.get("reason"), waiting.get("message"))))
     if waiting.get("reason") in _IMAGE_ERRORS:
@@ -80,9 +91,19 @@ def _container_obstacle(status: Object) -> Obstacle | None:
     if waiting.get("reason") in _START_ERRORS:
         return Obstacle(Cause.CONFIGURATION, said)
     ended = dig(status, "state", "terminated") or dig(status, "lastState", "terminated") or {}
-    has_crashed = waiting.get("reason") == "CrashLoopBackOff" or ended.get("exitCode")
+    has_failed = ended.get("exitCode") and (is_last_run or _is_between_crashes(status))
+    has_crashed = waiting.get("reason") == "CrashLoopBackOff" or has_failed
     if status.get("ready") or not has_crashed:
         return None
     last_exit = f"{ended.get('reason', 'Error')} with exit code {ended.get('exitCode')}" if ended else ""
     detail = "; ".join(filter(None, (said, last_exit, f"{status.get('restartCount', 0)} restarts")))
     return Obstacle(Cause.MEMORY if ended.get("reason") == "OOMKilled" else Cause.CRASH, detail)
+
+
+def _is_between_crashes(status: Object) -> bool:
+    """A crash loop runs briefly between its waits. A container that keeps running may only be slow to start."""
+    if status.get("restartCount", 0) < _LOOP_RESTARTS_MIN:
+        return False
+    if started := dig(status, "state", "running", "startedAt"):
+        return time.time() - datetime.fromisoformat(started).timestamp() < _BRIEF_RUN_S
+    return bool(dig(status, "state", "terminated"))

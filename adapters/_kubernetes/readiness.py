@@ -12,28 +12,34 @@ from adapters._kubernetes._fields import Object, differences, dig, matches
 from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes._rollouts import (
+    STALLED_S,
+    confirmation_s,
     counts_of,
     creation_failures,
     is_observed,
     owned_by,
     rollout_obstacle,
     selected,
+    stall_limit_s,
 )
 from adapters._kubernetes.actions import started_action
 from adapters._kubernetes.passwords import mask_text
-from adapters._kubernetes.pod_obstacles import Cause, Obstacle, clearest, condition, is_ready, pod_obstacles
-from adapters._kubernetes.startups import runs_to_completion, starts_pods
+from adapters._kubernetes.pod_obstacles import Cause, Obstacle, clearest, condition, is_active, is_ready, pod_obstacles
+from adapters._kubernetes.replacements import replacement_state
+from adapters._kubernetes.startups import is_held_back, runs_to_completion, starts_pods
 from remit import ChangeAction, Readiness, ReadinessState
 
 STUCK_S: Final = 60.0
 """Unless the agent set a time, a plan gives up on an obstacle that has lasted this long."""
-UNPROBED_S: Final = 10.0
-"""A container without a readiness probe counts as ready once it runs, even if it is about to crash."""
-STALLED_S: Final = 600.0
-"""A rollout that makes no progress for this long is stuck, even without a known obstacle."""
 NAMED_FIELDS_MAX: Final = 5
 _READY: Final = Readiness(ReadinessState.READY)
 _PENDING: Final = Readiness(ReadinessState.PENDING)
+_STARTING: Final = Readiness(ReadinessState.PENDING, confirm_s=STALLED_S)
+_JOB_STARTING: Final = Readiness(ReadinessState.PENDING, "Its pod has not started.", confirm_s=STALLED_S)
+_JOB_COMPLETED: Final = Readiness(ReadinessState.READY, "The Job has completed.")
+_JOB_FAILURES: Final = frozenset(
+    {"BackoffLimitExceeded", "DeadlineExceeded", "PodFailurePolicy", "FailedIndexes", "MaxFailedIndexesExceeded"}
+)
 _SUPERSEDED: Final = Readiness(ReadinessState.READY, is_superseded=True)
 _REPLICAS: Final = "spec.replicas"
 
@@ -44,11 +50,14 @@ async def read_readiness(call: KubeCall) -> Readiness:
     kind = await call.client.kind_of(data["api_version"], data["kind"])
     address = call.client.address(kind, data["namespace"], data["name"])
     live = await call.client.read(address.path)
+    if vacancy := dig(call.saved, "vacancy"):
+        return _judged(call, await replacement_state(call.client, address, live, vacancy))
     if call.approved["object"]["action"] == ChangeAction.DELETE:
         return Readiness(ReadinessState.REVERTED, "The object exists again.") if _is_back(live) else _READY
     before, after = dig(call.saved, "before"), dig(call.saved, "after")
     if live is None or dig(live, "metadata", "deletionTimestamp"):
-        return _after_deletion(call, address, after)
+        outcome = await _deleted_job_state(call, address, live, after) if kind.label == "Job" else None
+        return _judged(call, outcome) if outcome else _after_deletion(call, address, after)
     if after is None:  # it was too large to save
         return _READY
     is_comparable = not data.get("stored_differently") and _should_last(address, before, after)
@@ -58,7 +67,7 @@ async def read_readiness(call: KubeCall) -> Readiness:
         return Readiness(ReadinessState.REVERTED, "Something else has restored earlier values.", detail)
     found = _READY
     if starts_pods(kind.label, before, after):
-        found = await _pod_readiness(call, address, live, is_scale_down=_is_scale_down(before, after))
+        found = _judged(call, await _pods_state(call.client, address, live, before, after))
     return replace(found, is_superseded=is_superseded or identity(live) != data.get("identity"))
 
 
@@ -82,6 +91,26 @@ def _after_deletion(call: KubeCall, address: Address, after: Object | None) -> R
     if is_created and not runs_to_completion(address.kind.label, after):
         return Readiness(ReadinessState.REVERTED, "The object was deleted again.")
     return Readiness(ReadinessState.STUCK, "The object was deleted.", confirm_s=0, is_superseded=True)
+
+
+async def _deleted_job_state(
+    call: KubeCall, address: Address, live: Object | None, after: Object | None
+) -> Readiness | Obstacle | None:
+    """Return how a Job ended, or None if someone removed it. Only its events outlast it, usually by an hour."""
+    if condition(live or {}, "Complete").get("status") == "True":
+        return _JOB_COMPLETED
+    # The identity of a Job that an undo has recreated is the UID of its predecessor.
+    uid = call.results[call.step].data.get("identity") if call.original is None else None
+    query = {"fieldSelector": f"involvedObject.uid={uid}"}
+    listed = await call.client.read_if_possible(f"/api/v1/namespaces/{address.namespace}/events", query)
+    messages = {each.get("reason"): each.get("message", "") for each in dig(listed, "items") or ()}
+    if "Completed" in messages:
+        return _JOB_COMPLETED
+    if dig(after, "spec", "ttlSecondsAfterFinished") is None:
+        return None
+    if failures := sorted(_JOB_FAILURES & messages.keys()):
+        return Obstacle(Cause.FAILED, messages[failures[0]])
+    return Readiness(ReadinessState.PENDING, "The Job is gone, and Remit finds no event that says how it ended.")
 
 
 def _compare(address: Address, before: Object | None, after: Object, now: Object) -> tuple[list[str], bool]:
@@ -122,16 +151,21 @@ def _is_scale_down(before: Object | None, after: Object) -> bool:
     return bool(new < old and dig(before, "spec", "template") == dig(after, "spec", "template"))
 
 
-async def _pod_readiness(call: KubeCall, address: Address, live: Object, *, is_scale_down: bool) -> Readiness:
+async def _pods_state(
+    api: Api, address: Address, live: Object, before: Object | None, after: Object
+) -> Readiness | Obstacle:
     label = address.kind.label
     if label == "Service":
-        found = await _service_state(call.client, address, live)
-    elif label == "Job":
-        found = await _job_state(call.client, address, live)
-    elif label == "Pod":
-        found = _pod_state(live)
-    else:
-        found = await _workload_state(call.client, address, live, is_scale_down=is_scale_down)
+        return await _service_state(api, address, live)
+    if label == "Job":
+        return await _job_state(api, address, live)
+    if label == "Pod":
+        return _pod_state(live)
+    return await _workload_state(api, address, live, before, after)
+
+
+def _judged(call: KubeCall, found: Readiness | Obstacle) -> Readiness:
+    """Turn an obstacle into STUCK, with the time for which a plan puts up with it."""
     if isinstance(found, Readiness):
         return found
     confirm_s: float | None = STUCK_S
@@ -140,36 +174,41 @@ async def _pod_readiness(call: KubeCall, address: Address, live: Object, *, is_s
     elif found.cause is Cause.NO_NODE or getattr(call.args, "wait_ready_seconds", None):
         confirm_s = None  # the cluster may be adding a node, or the agent expects a slow start
     detail = mask_text(found.detail) if call.settings.mask_credentials else found.detail
-    return Readiness(ReadinessState.STUCK, found.cause.value, detail, confirm_s)
+    return Readiness(ReadinessState.STUCK, f"{found.cause} {found.progress}".rstrip(), detail, confirm_s)
 
 
-async def _workload_state(api: Api, address: Address, live: Object, *, is_scale_down: bool) -> Readiness | Obstacle:
+async def _workload_state(
+    api: Api, address: Address, live: Object, before: Object | None, after: Object
+) -> Readiness | Obstacle:
     """Removing pods of a broken workload is not what keeps it from being ready."""
     if not is_observed(live):
-        return _PENDING
+        return _STARTING
     counts = counts_of(address.kind, live)
+    is_scale_down = _is_scale_down(before, after)
     if counts.is_finished and not counts.wanted:
         return Readiness(ReadinessState.READY, "It runs no pods, as specified.")
     if counts.is_finished:
-        reason = "Its update strategy keeps some pods on the old version." if counts.updated < counts.wanted else ""
-        confirm_s = None if is_scale_down else _confirmation_s(dig(live, "spec", "template", "spec"))
-        return Readiness(ReadinessState.READY, reason, confirm_s=confirm_s)
+        held = f"{counts.updated} of {counts.wanted} pods are up to date. Its update strategy holds back the others."
+        if counts.updated < counts.wanted and is_held_back(before, after) and not counts.to_update:
+            return Readiness(ReadinessState.PENDING, held)
+        confirm_s = None if is_scale_down else confirmation_s(dig(live, "spec", "template", "spec"))
+        return Readiness(ReadinessState.READY, held if counts.updated < counts.wanted else "", confirm_s=confirm_s)
     if is_scale_down and counts.existing <= counts.wanted:
         return Readiness(ReadinessState.READY, "It is scaled down, but not all remaining pods are available.")
     if dig(live, "spec", "paused"):
         return Readiness(ReadinessState.PENDING, "Its rollout is paused.")
-    progress = f"Pods: {counts.wanted} wanted, {counts.updated} up to date, {counts.available} available."
-    stalled_s = None if address.kind.label == "Deployment" else STALLED_S  # a Deployment has its own deadline
-    return await rollout_obstacle(api, address, live) or Readiness(
-        ReadinessState.PENDING, progress, confirm_s=stalled_s
-    )
+    obstacle = await rollout_obstacle(api, address, live)
+    if obstacle is None:
+        return Readiness(ReadinessState.PENDING, counts.progress, confirm_s=stall_limit_s(address.kind, live))
+    # Crashing pods are available now and then, and each new count would restart the time for which it is stuck.
+    return obstacle if obstacle.cause in (Cause.CRASH, Cause.MEMORY) else obstacle._replace(progress=counts.progress)
 
 
 async def _service_state(api: Api, address: Address, live: Object) -> Readiness | Obstacle:
     selector = dig(live, "spec", "selector")
     if not selector:
         return _SUPERSEDED
-    pods = await selected(api, address.namespace, {"matchLabels": selector})
+    pods = list(filter(is_active, await selected(api, address.namespace, {"matchLabels": selector})))
     if any(map(is_ready, pods)):
         return _READY
     if not pods and not await api.may("list", Address(await api.kind_of("v1", "Pod"), address.namespace, "")):
@@ -182,17 +221,19 @@ async def _service_state(api: Api, address: Address, live: Object) -> Readiness 
 
 async def _job_state(api: Api, address: Address, live: Object) -> Readiness | Obstacle:
     if condition(live, "Complete").get("status") == "True":
-        return Readiness(ReadinessState.READY, "The Job has completed.")
+        return _JOB_COMPLETED
     pods = owned_by(live, await selected(api, address.namespace, dig(live, "spec", "selector") or {}))
-    found = [each for pod in pods for each in pod_obstacles(pod)]
     if (failure := condition(live, "Failed")).get("status") == "True":
+        found = [each for pod in pods for each in pod_obstacles(pod)]
         details = (failure.get("message", ""), *(each.detail for each in found[:1]))
         return Obstacle(Cause.FAILED, " ".join(details))
     if any(map(is_ready, pods)):
         return Readiness(ReadinessState.PENDING, "The Job is running.")
+    found = [each for pod in filter(is_active, pods) for each in pod_obstacles(pod)]  # it retries after a failed pod
     if not dig(live, "status", "active"):
         found += await creation_failures(api, address, live, pods)
-    return clearest(found) or _PENDING
+    is_starting = any(dig(pod, "status", "phase") == "Pending" for pod in pods)
+    return clearest(found) or (_JOB_STARTING if is_starting else _PENDING)
 
 
 def _pod_state(pod: Object) -> Readiness | Obstacle:
@@ -202,12 +243,8 @@ def _pod_state(pod: Object) -> Readiness | Obstacle:
         return Obstacle(Cause.FAILED, obstacle.detail if obstacle else dig(pod, "status", "message") or "")
     if phase == "Succeeded":
         return Readiness(ReadinessState.READY, "The pod has completed.")
-    if runs_to_completion("Pod", pod):
+    if runs_to_completion("Pod", pod) and phase != "Pending":
         return obstacle or _PENDING
     if is_ready(pod):
-        return Readiness(ReadinessState.READY, confirm_s=_confirmation_s(pod["spec"]))
-    return obstacle or Readiness(ReadinessState.PENDING, confirm_s=STALLED_S)
-
-
-def _confirmation_s(pod_spec: Object) -> float | None:
-    return None if any("readinessProbe" in each for each in pod_spec["containers"]) else UNPROBED_S
+        return Readiness(ReadinessState.READY, confirm_s=confirmation_s(pod["spec"]))
+    return obstacle or _STARTING

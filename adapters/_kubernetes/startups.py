@@ -9,7 +9,8 @@ from pydantic import Field
 
 from adapters._kubernetes._drafts import Draft, KubeCall
 from adapters._kubernetes._fields import Object, dig
-from adapters._kubernetes._rollouts import WORKLOADS
+from adapters._kubernetes._rollouts import WORKLOADS, holds_all_pods
+from adapters._kubernetes.replacements import replacing_controller
 from remit import Startup
 
 _WAIT_HELP: Final = (
@@ -39,8 +40,17 @@ def starts_pods(label: str, before: Object | None, after: Object | None) -> bool
     return before is None or any(dig(before, "spec", key) != dig(after, "spec", key) for key in _WATCHED_FIELDS[label])
 
 
+def is_held_back(before: Object | None, after: Object | None) -> bool:
+    """Whether a write changes a pod template that no running pod gets by itself."""
+    has_other_template = dig(before, "spec", "template") != dig(after, "spec", "template")
+    had_pods = before is not None and dig(before, "spec", "replicas") != 0
+    return had_pods and has_other_template and holds_all_pods(after)
+
+
 def startup_of(call: KubeCall, draft: Draft) -> Startup | None:
     """Return what the preview says about readiness."""
+    if draft.deletes_pod and call.original is None and replacing_controller(draft.before):
+        return Startup(_wait_s(call, draft))
     if not starts_pods(draft.address.kind.label, draft.old, draft.new):
         return None
     namespace = draft.address.namespace
@@ -50,7 +60,7 @@ def startup_of(call: KubeCall, draft: Draft) -> Startup | None:
 
 def _wait_s(call: KubeCall, draft: Draft) -> int:
     default: int = call.settings.wait_ready_s
-    if dig(draft.new, "spec", "paused") or dig(draft.new, "spec", "suspend"):
+    if dig(draft.new, "spec", "paused") or dig(draft.new, "spec", "suspend") or is_held_back(draft.old, draft.new):
         return 0
     if call.original is not None:
         # The next undo may send requests to a workload that had no pods.

@@ -66,7 +66,7 @@ async def _of_target_ports(call: KubeCall, draft: Draft, selector: Object) -> Tr
         return Traffic()
     specs = [pod["spec"] for pod in dig(await _list_pods(call, draft, selector), "items") or ()]
     for each in _plan_drafts(call, draft):
-        if _selects(selector, _pod_labels(each, each.new)):
+        if _selects(selector, pod_labels(each, each.new)):
             specs.append(dig(each.new, "spec", "template", "spec") or dig(each.new, "spec"))
     containers = [each for spec in specs for key in ("containers", "initContainers") for each in spec.get(key) or ()]
     declared = {port.get(key) for each in containers for port in each.get("ports") or () for key in _PORT_KEYS}
@@ -76,8 +76,8 @@ async def _of_target_ports(call: KubeCall, draft: Draft, selector: Object) -> Tr
 
 
 async def _of_workload(call: KubeCall, draft: Draft) -> Traffic:
-    labels = _pod_labels(draft, draft.old)
-    if labels is None or _pod_labels(draft, draft.new) == labels:
+    labels = pod_labels(draft, draft.old)
+    if labels is None or pod_labels(draft, draft.new) == labels:
         return Traffic()
     if draft.address.kind.label == "Pod" and draft.new is None and dig(draft.old, "metadata", "ownerReferences"):
         consequence = " until the pod is replaced"
@@ -107,7 +107,7 @@ async def _has_ready_pod(call: KubeCall, draft: Draft, selector: Object, drafts:
     stopping = [each for each in drafts if _stops(each, selector)]
     for pod in listed.get("items") or ():
         conditions = {each["type"]: each["status"] for each in dig(pod, "status", "conditions") or ()}
-        is_leaving = pod["metadata"].get("deletionTimestamp") or any(_runs(each, pod) for each in stopping)
+        is_leaving = pod["metadata"].get("deletionTimestamp") or any(runs(each, pod) for each in stopping)
         if conditions.get("Ready") == "True" and not is_leaving:
             return True
     return None if dig(listed, "metadata", "continue") else False
@@ -127,7 +127,7 @@ def _plan_drafts(call: KubeCall, draft: Draft) -> list[Draft]:
     return [each for each in others if each.address.namespace == draft.address.namespace]
 
 
-def _pod_labels(draft: Draft, content: Object | None) -> Object | None:
+def pod_labels(draft: Draft, content: Object | None) -> Object | None:
     """Return the labels of the pods that an object runs, or None if it runs none."""
     label = draft.address.kind.label
     if content is None or label not in (*_WORKLOADS, "Pod") or dig(content, "spec", "replicas") == 0:
@@ -137,16 +137,16 @@ def _pod_labels(draft: Draft, content: Object | None) -> Object | None:
 
 def _stops(draft: Draft, selector: Object) -> bool:
     """Whether the write takes pods away from a Service with this selector."""
-    was_selected = _selects(selector, _pod_labels(draft, draft.old))
-    return was_selected and not _selects(selector, _pod_labels(draft, draft.new)) and not draft.request.keeps_dependents
+    was_selected = _selects(selector, pod_labels(draft, draft.old))
+    return was_selected and not _selects(selector, pod_labels(draft, draft.new)) and not draft.request.keeps_dependents
 
 
 def _starting(drafts: list[Draft], selector: Object) -> str:
     """Name a workload of the plan whose pods the selector will match."""
-    return next((str(each.address) for each in drafts if _selects(selector, _pod_labels(each, each.new))), "")
+    return next((str(each.address) for each in drafts if _selects(selector, pod_labels(each, each.new))), "")
 
 
-def _runs(draft: Draft, pod: Object) -> bool:
+def runs(draft: Draft, pod: Object) -> bool:
     """Whether a pod is the written object or belongs to it. A Deployment's ReplicaSets add a hash to its name."""
     metadata = pod["metadata"]
     if draft.address.kind.label == "Pod":

@@ -167,6 +167,12 @@ def _notes(name: str, settings: Settings, access: Access) -> Iterator[str]:
         yield f"{account} is a cluster administrator. An account that RBAC limits to what agents need is safer."
     else:
         yield from (_describe_access(account, each) for each in access.namespaces)
+    if hidden := [each.name for each in access.namespaces if each.reads and not each.sees_budgets]:
+        yield (
+            f"Warning: {account} may not list disruption budgets in {', '.join(hidden)}, so pages cannot say whether a "
+            'deletion breaks one. Add this rule to its role: {apiGroups: ["policy"], resources: '
+            '["poddisruptionbudgets"], verbs: ["list"]}'
+        )
     for each in (each for each in access.namespaces if each.is_missing):
         yield f"The namespace {each.name} does not exist yet."
     yield f"Agents read with query_{name}_get and query_{name}_logs, and never see the values of Secrets."

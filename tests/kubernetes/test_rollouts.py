@@ -260,13 +260,16 @@ def migration(image):
     return body | {"spec": body["spec"] | {"backoffLimit": 0}}
 
 
+async def readiness_of(undo):
+    asked = replace(undo, approved=undo.original.approved, saved=undo.original.saved, original=None)
+    return await TOOLS[undo.step].readiness(replace(asked, results={undo.step: undo.original.result}))
+
+
 async def settled_readiness(tools, undo):
     """Return the write's readiness once it is no longer pending."""
-    asked = replace(undo, approved=undo.original.approved, saved=undo.original.saved, original=None)
-    asked = replace(asked, results={undo.step: undo.original.result})
     async with asyncio.timeout(60):
         while True:
-            found = await TOOLS[undo.step].readiness(asked)
+            found = await readiness_of(undo)
             if found.state is not ReadinessState.PENDING:
                 return found
             await asyncio.sleep(0.1)

@@ -237,3 +237,10 @@ async def test_a_restored_backup_works_without_the_kubeconfig_and_unwrap_removes
     removed = await moved.asks("unwrap", "prod", "--yes")
     assert removed.code == 0, removed.stdout
     assert ("intent.prod" in moved.settings.read_text(), list(moved.home.glob("secrets/prod.*"))) == (False, [])
+
+
+def test_setup_gives_the_rule_that_an_account_lacks_for_disruption_budgets(desk, cluster, shop, limited_token):
+    save_kubeconfig(cluster, {"token": limited_token}, shop.namespace)
+    assert "disruption" not in str(wrap(desk).document["notes"])
+    shop.patch("roles", "remit", {"rules": [{"apiGroups": ["", "apps"], "resources": ["*"], "verbs": ["*"]}]})
+    assert "poddisruptionbudgets" in str(wrap(desk).document["notes"])

@@ -25,13 +25,18 @@ _NO_NODE = "0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/
 
 
 class Kubelet:
-    """`healthy` holds images that work whatever their name. `started` has each pod's ConfigMap data at its start."""
+    """`healthy` holds images that work whatever their name. `started` has each pod's ConfigMap data at its start.
+
+    With `starts_slowly`, only pods that have been ready before are ready.
+    """
 
     def __init__(self, cluster, namespace):
         self.admin = cluster.admin
         self.base = f"/api/v1/namespaces/{namespace}"
         self.healthy = set()
         self.started = {}
+        self.starts_slowly = False
+        self._were_ready = set()
         self._sent = {}
 
     def sync(self):
@@ -59,6 +64,8 @@ class Kubelet:
         absent = self._read_configuration(pod)
         containers = [self._container(pod, each, absent) for each in pod["spec"]["containers"]]
         is_ready = all(each["ready"] for each in containers)
+        if is_ready:
+            self._were_ready.add(pod["metadata"]["uid"])
         conditions = [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": str(is_ready)}]
         return {
             "phase": _phase(containers),
@@ -83,6 +90,8 @@ class Kubelet:
     def _container(self, pod, container, absent):
         image = container["image"]
         fate = "" if image in self.healthy else image
+        if self.starts_slowly and pod["metadata"]["uid"] not in self._were_ready:
+            fate += " slow"
         status = {"name": container["name"], "image": image, "imageID": "", "restartCount": 0, "ready": False}
         if "missing" in fate:
             return status | _waiting("ImagePullBackOff", f'Back-off pulling image "{image}"')

@@ -28,7 +28,7 @@ CACHES = (Path("/var/cache/remit"), Path(os.environ.get("XDG_CACHE_HOME") or Pat
 PROGRAMS = next((cache / "kubernetes" for cache in CACHES if (cache / "kubernetes/installed").exists()), None)
 CONTROLLERS = (
     "deployment,replicaset,job,garbagecollector,namespace,serviceaccount,pvc-protection,"
-    "statefulset,daemonset,resourcequota,clusterrole-aggregation"
+    "statefulset,daemonset,resourcequota,clusterrole-aggregation,disruption,ttl-after-finished"
 )
 GO_RUNTIME = {"GOGC": "400", "GOMAXPROCS": "2"}
 WIDGETS = {
