@@ -11,6 +11,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, Final
 
+from adapters._database.preview.indirect_reads import IndirectReads
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
 from adapters._database.privacy.screening import require_screened
 from adapters._database.rows.catalog import Column
@@ -56,6 +57,7 @@ class Derivation(ABC):
         self.unknown_names = {
             self.dialect.name(name) for table in self._shadowed.values() for name in overlay.unknown_columns(table.root)
         }
+        self.indirect = IndirectReads(source, screened, self.statement.text)
         self.written: tuple[str, ...] = ()
 
     @abstractmethod
@@ -133,7 +135,10 @@ class Derivation(ABC):
     def passes_on_unknowns(self, *sources: Fragment) -> bool:
         """Whether a WITH or FROM clause may give another name to a value that is not known."""
         return any(
-            self.varies(text) or ("select" in text.words and bool(text.names & self.unknown_names)) for text in sources
+            self.varies(text)
+            or ("select" in text.words and bool(text.names & self.unknown_names))
+            or self.indirect.in_source(text)
+            for text in sources
         )
 
     def require_no_sequences(self, *clauses: Fragment) -> None:
@@ -143,7 +148,7 @@ class Derivation(ABC):
 
     def cell(self, column: Column, text: Fragment, sql: str, *, is_unknown: bool) -> Cell:
         """Decide whether the preview can evaluate an expression."""
-        if is_unknown or self.varies(text, column):
+        if is_unknown or self.varies(text, column) or self.indirect.in_value(text):
             return Cell(column, value=Unknown(str(text)))
         return Cell(column, sql, names=text.names)
 

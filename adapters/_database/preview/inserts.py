@@ -162,7 +162,8 @@ class InsertDerivation(Derivation):
         start, end = self._select_list()
         items = self._select_items()
         if not items:
-            if self.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names:
+            has_unknowns = self.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names
+            if has_unknowns or self.indirect.in_value(select):
                 raise Underivable("its query has values that are computed at the time of the write")
             cells = [Cell(column, f"c{index}") for index, column in enumerate(self._columns)]
             return str(select), [self.stamped_cell(cell, "the query's value", self._stamped) for cell in cells]
@@ -170,7 +171,7 @@ class InsertDerivation(Derivation):
         self.require_no_sequences(rest)
         has_unknown_source = self.passes_on_unknowns(self.statement.ctes, rest[: rest.find("where")])
         cells = [
-            self._insert_cell(column, item, f"c{index}", has_unknown_source)
+            self._insert_cell(column, item, f"c{index}", has_unknown_source or self.indirect.in_choice(item, rest))
             for index, (column, item) in enumerate(zip(self._columns, items, strict=True))
         ]
         kept = ", ".join("NULL" if item.calls & SEQUENCE_FUNCTIONS else str(item) for item in items)

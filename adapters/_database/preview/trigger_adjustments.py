@@ -33,6 +33,14 @@ def settable_columns(dialect: Dialect, table: Table, trigger: Trigger, action: A
     return {name for name in table.columns if dialect.name(name) in names or _WHOLE_ROW in names}
 
 
+def updated_elsewhere(dialect: Dialect, table: Table, trigger: Trigger) -> set[str]:
+    """Return the columns of this table that a trigger of another table assigns."""
+    text = tokens_of(trigger.code, dialect.kind)
+    updates = (text[index + 1 :] for index in range(len(text)) if text.at(index) == "update")
+    names = {name for rest in updates for name in _updated_columns(rest, dialect.name(table.name))}
+    return {name for name in table.columns if dialect.name(name) in names}
+
+
 def certain_assignment(dialect: Dialect, trigger: Trigger, action: Action, column: str) -> Fragment | None:
     """Return the expression that a trigger always assigns to a column, if it assigns no other."""
     text = tokens_of(trigger.code, dialect.kind)

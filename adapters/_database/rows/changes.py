@@ -132,18 +132,23 @@ class Overlay:
         rows: The rows that are new or changed.
         opaque: Tables with changes that a query cannot be given, because their rows have no key or are not known.
         triggers: The triggers that will have fired, with their tables.
+        follows_indirect_reads: If false, a value is unknown only where a statement names its column. Approvals of
+            releases up to 0.5.0 cover such a prediction.
+        indirect_reads: How often that has made a difference.
     """
 
     removed: defaultdict[str, set[RowId]] = field(default_factory=lambda: defaultdict(set))
     rows: defaultdict[str, dict[RowId, Row]] = field(default_factory=lambda: defaultdict(dict))
     opaque: set[str] = field(default_factory=set)
     triggers: dict[Trigger, Table] = field(default_factory=dict)
+    follows_indirect_reads: bool = True
+    indirect_reads: int = 0
 
     def copy(self) -> Overlay:
         """Return one that a preview can extend, and drop if it fails."""
         removed = defaultdict(set, {root: set(ids) for root, ids in self.removed.items()})
         rows = defaultdict(dict, {root: dict(rows) for root, rows in self.rows.items()})
-        return Overlay(removed, rows, set(self.opaque), dict(self.triggers))
+        return Overlay(removed, rows, set(self.opaque), dict(self.triggers), self.follows_indirect_reads)
 
     def covers(self, table: Table) -> bool:
         """Whether it has changes to this table."""
