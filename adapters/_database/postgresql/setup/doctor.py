@@ -7,6 +7,7 @@ from typing import Final
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.postgresql.setup.backups import DUMPING_ROLES, Backups
 from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters._database.postgresql.setup.exposure import EXPOSURES, exposure_warnings
 from adapters._database.postgresql.setup.needs import Needs
@@ -21,7 +22,7 @@ _TIMEOUT_S: Final = 10.0
 
 
 class PostgresqlDoctor(Doctor):
-    """Checks grants, policies and publications."""
+    """Checks grants, policies, publications and the roles that make dumps."""
 
     async def reader_problem(self, client: Database) -> Rejected | None:
         """Return the problem if the reader has too many rights."""
@@ -53,7 +54,12 @@ async def _warnings(session: Session) -> list[Rejected]:
     needs = await asyncio.to_thread(Needs, found, settings, tables, is_granting=False)
     secured = (await session.run(SECURED_TABLES, [settings.reader, settings.marker_schema])).rows[0][0]
     replication = replication_warning(settings, (name for (name,) in (await session.run(PUBLICATIONS)).rows))
+    backups = Backups(
+        (await session.run(DUMPING_ROLES, [settings.marker_schema, settings.reader])).rows[0][0], settings
+    )
     warnings = {
+        "backups_affected": backups.problems(),
+        "marker_exposed": backups.exposures(),
         "marker_published": [f"{replication} {how_to_confirm(settings)}"] if replication else [],
         "privileges_missing": needs.problems(),
         "rows_hidden": RowSecurity(secured, settings, tables).problems(),

@@ -11,6 +11,7 @@ import psycopg
 
 from adapters._database.postgresql.session import CONNECTION_DEFAULTS
 from adapters._database.postgresql.setup import logins, scripts
+from adapters._database.postgresql.setup.backups import DUMPING_ROLES, Backups
 from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters._database.postgresql.setup.exposure import EXPOSURES, exposure_warnings
 from adapters._database.postgresql.setup.masks import mask_statements
@@ -44,6 +45,11 @@ from adapters._database.setup.survey import Relation
 _RESOLVED_PARAMETERS: Final = ("host", "port", "dbname", "sslmode", "sslrootcert", "channel_binding")
 _POLICY_LOCK_TIMEOUT_S: Final = 1
 """A change of policy waits for an exclusive lock, and the application's queries wait behind it."""
+_MARKER_RIGHTS: Final = """
+SELECT pg_has_role(relowner, 'USAGE'), EXISTS (SELECT FROM pg_roles r WHERE rolname = %s::name
+  AND has_schema_privilege(r.oid, n.oid, 'USAGE') AND has_table_privilege(r.oid, c.oid, 'INSERT'))
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = %s::name AND relname = %s
+"""
 _FIXES: Final = {
     "42501": ASK_ADMINISTRATOR,
     "55P03": "A table is in use by a long transaction. Try again later.",
@@ -106,8 +112,8 @@ def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Re
         readable = _check_reader(owner, settings, relations)
         offered = [each for each in relations if (each.schema, each.name) in readable]
     _require_tables(owner, settings, relations, offered)
-    if not has_marker or login_sql:
-        statements += scripts.marker_statements(settings)
+    marker_sql, backups = _planned_marker(owner, settings, request, changes_logins=bool(login_sql))
+    statements += [*marker_sql, *backups.statements()]
     if is_own:
         statements += scripts.grant_statements(settings, relations)
     grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
@@ -115,7 +121,7 @@ def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Re
     notes = describe_tables(settings, offered) + describe_leave_out(settings, relations)
     usable = usable_tables(settings, offered)
     notes += privacy_notes(settings, {name: flow.types[name] for name in flow.types if name in usable})
-    notes += access_notes + login_notes
+    notes += access_notes + backups.notes() + login_notes
     return Plan(
         settings,
         [*login_sql, *statements],
@@ -180,6 +186,23 @@ def _planned_logins(
     if statements and is_plain:
         return statements, ["Neon accepts no hashed passwords, so this SQL contains the passwords. Keep it secret."]
     return statements, []
+
+
+def _planned_marker(
+    owner: psycopg.Connection[Any], settings: Settings, request: Request, *, changes_logins: bool
+) -> tuple[list[str], Backups]:
+    """Return the statements for the marker table, whose grants a restore may have dropped, and what dumps need."""
+    rights = owner.execute(_MARKER_RIGHTS, [settings.writer, *settings.location.marker]).fetchone()
+    is_owner, is_writable = rights or (True, False)
+    with psycopg.RawCursor(owner) as cursor:
+        ((roles,),) = cursor.execute(DUMPING_ROLES, [settings.marker_schema, settings.reader]).fetchall()
+    backups = Backups(
+        roles,
+        settings,
+        will_own_marker=rights is None and not request.is_for_administrator,
+        is_granting=is_owner or request.is_for_administrator,
+    )
+    return scripts.marker_statements(settings) if changes_logins or not is_writable else [], backups
 
 
 def _planned_access(
