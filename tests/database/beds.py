@@ -17,10 +17,11 @@ import pymysql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from adapters._database.connection.client import Database
+from adapters._database.mysql import marker_table
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
-from adapters._database.mysql.setup.logins import Login, table_grants
-from adapters._database.mysql.setup.scripts import object_statements
+from adapters._database.mysql.setup.logins import Login, object_grants, table_grants
+from adapters._database.mysql.setup.scripts import procedure_statements
 from adapters._database.mysql.setup.survey import survey
 from adapters._database.postgresql.setup import scripts
 from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
@@ -262,7 +263,9 @@ class MysqlBed(Bed):
             *SESSION_STATEMENTS,
             *(f"CREATE USER IF NOT EXISTS {login} IDENTIFIED BY '{PASSWORD}'" for login in self._logins),
             f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {reader}, {writer}",
-            *object_statements(settings, found, reader, writer),
+            marker_table.create_statement(settings),
+            *procedure_statements(settings, found),
+            *object_grants(settings, found, Login(reader), Login(writer)),
             *table_grants(settings, found, Login(reader), Login(writer)),
         ]
         self.server.sql(";\n".join(statements), self.name)

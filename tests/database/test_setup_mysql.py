@@ -75,7 +75,7 @@ async def test_the_grants_that_setup_asks_for_are_enough(my, desk):
     my.sql(SHOP + f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {my.owner}; GRANT SELECT ON {my.name}.* TO {my.owner}")
     my.sql((await failure(desk, my, "--mask", "ssn"))["fix"].partition("run: ")[2])
     await wrapped(desk, my, "--mask", "ssn")
-    assert await doctors_warnings(desk) == {}
+    assert set(await doctors_warnings(desk)) == {"backups_affected"}
     await unwrap(desk, my)
     assert traces(my) == []
 
@@ -205,22 +205,23 @@ async def test_an_owner_of_one_database_is_told_two_ways_to_keep_backups_working
         dump_and_restore(my, app, "--routines")
     dump_and_restore(my, app, *re.findall(r"--ignore-table=\S+", notes))
     await wrapped(desk, my)
-    url = my.url + re.search(r"\?remit-database=\w+", notes)[0]
-    assert f"{my.name}_remit" in (await failure(desk, my, url=url))["fix"]
+    url = my.url + re.search(r"\?remit-database=\S+", notes)[0]
+    separate = url.partition("=")[2]
+    assert separate in (await failure(desk, my, url=url))["fix"]
     my.sql(re.search("GRANT ALL .*;", notes)[0])
     await wrapped(desk, my, url=url)
     assert "break your backups" not in str(await wrapped(desk, my))
     dump_and_restore(my, app, "--routines")
     assert await doctors_warnings(desk) == {}
-    my.sql(f"CREATE TABLE {my.name}_remit.other (id int)")
+    my.sql(f"CREATE TABLE `{separate}`.other (id int)")
     await unwrap(desk, my)
-    assert my.sql(f"SHOW TABLES FROM {my.name}_remit") == [("other",)]
+    assert my.sql(f"SHOW TABLES FROM `{separate}`") == [("other",)]
 
 
 @pytest.mark.parametrize("my", ["mysql"], indirect=True)  # it writes a binary log by default
 async def test_no_second_database_is_created_if_it_could_stop_a_replica(my, desk, app):
     my.sql(f"REVOKE PROCESS ON *.* FROM {my.owner}")
-    assert "replica" in str((await wrapped(desk, my))["notes"])
+    assert f"remit-database={my.name}.remit" in str((await wrapped(desk, my))["notes"])
     prefix = section(desk)["marker_schema"]
     assert my.sql(f"SHOW DATABASES LIKE '{prefix}'") == []
     my.sql(f"GRANT PROCESS ON *.* TO {my.owner}")

@@ -80,6 +80,7 @@ def _template(product):
     command += [f"--datadir={folder}/data", f"--tmpdir={folder}", *COMMON_OPTIONS, *OPTIONS[product]]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+    (folder / "data/auto.cnf").unlink(missing_ok=True)  # a replica needs another UUID than its source
     return folder / "data"
 
 

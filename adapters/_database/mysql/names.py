@@ -38,10 +38,16 @@ def remit_database(settings: Settings) -> str:
     return parse_address(settings.url).remit_database or database_name(settings)
 
 
+def companion_database(settings: Settings, suffix: str) -> str:
+    """Return a database name that a replica's pattern for all of the application's tables matches too."""
+    return f"{database_name(settings)}.{suffix}"
+
+
 def has_own_database(settings: Settings) -> bool:
-    """Return whether setup generated the name of that database, so that nothing else uses it."""
-    name = remit_database(settings)
-    return name == settings.marker_schema and bool(_GENERATED_PREFIX.fullmatch(name))
+    """Return whether setup generated the name of Remit's database, so that nothing else uses it."""
+    prefix = settings.marker_schema
+    is_named_after_prefix = remit_database(settings) in (prefix, companion_database(settings, prefix))
+    return is_named_after_prefix and bool(_GENERATED_PREFIX.fullmatch(prefix))
 
 
 def own_name(settings: Settings, suffix: str) -> str:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from adapters._database.connection.client import Database
+from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.catalog import MysqlCatalog
 from adapters._database.mysql.inventory import Inventory
-from adapters._database.mysql.names import database_name
+from adapters._database.mysql.names import database_name, own_name
 from adapters._database.mysql.readable_columns import readable_types
 from adapters._database.mysql.setup.connection import queries_in
 from adapters._database.mysql.setup.grants import reader_rights
+from adapters._database.mysql.setup.placement import backup_warning
 from adapters._database.mysql.setup.survey import engine_warnings
 from adapters._database.setup.doctor import Doctor
 from adapters._database.setup.logins import has_own_logins
@@ -19,6 +21,9 @@ from adapters._database.setup.reader_check import reader_problem
 from remit import Rejected
 
 _AGAIN: Final = "Run `remit wrap NAME --database URL` again"
+_DEFINER: Final = """
+SELECT definer, @@log_bin FROM information_schema.routines WHERE routine_schema = $1 AND routine_name = $2
+"""
 
 
 class MysqlDoctor(Doctor):
@@ -37,7 +42,7 @@ class MysqlDoctor(Doctor):
         warnings = [Rejected("unsupported_table", message) for message in engines]
         if has_own_logins(settings) and (new := name_list(await _new_tables(client, inventory))):
             warnings.append(Rejected("privileges_missing", f"Agents cannot use {new} yet. {_AGAIN}."))
-        return warnings
+        return warnings + [Rejected("backups_affected", message) for message in await _backup_warnings(client)]
 
 
 async def require_catalog(client: Database) -> Inventory:
@@ -45,6 +50,16 @@ async def require_catalog(client: Database) -> Inventory:
     catalog = await MysqlCatalog.open(client)
     async with client.reading() as session:
         return await catalog.inventory(session)
+
+
+async def _backup_warnings(client: Database) -> list[str]:
+    """Warn of definitions in the application's database, unless the operator chose that place in the URL."""
+    settings = client.settings
+    if parse_address(settings.url).remit_database:
+        return []
+    async with client.reading() as session:
+        found = await session.run(_DEFINER, [database_name(settings), own_name(settings, "catalog")])
+    return [backup_warning(settings, definer, has_binary_log=log_bin == "1") for definer, log_bin in found.rows]
 
 
 async def _new_tables(client: Database, inventory: Inventory) -> list[str]:

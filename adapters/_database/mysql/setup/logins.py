@@ -9,12 +9,14 @@ from typing import Final
 from asyncmy.errors import MySQLError
 
 from adapters._database.mysql.address import parse_address
+from adapters._database.mysql.catalog_procedure import procedure_name
 from adapters._database.mysql.connecting import login_of
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
+from adapters._database.mysql.names import literal, masked_tables, masking_view, quoted, remit_database
 from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup import scripts
-from adapters._database.mysql.setup.connection import connected
-from adapters._database.mysql.setup.grants import own_grants, reader_rights
+from adapters._database.mysql.setup.connection import Query, connected
+from adapters._database.mysql.setup.grants import missing_privileges, own_grants, reader_rights
 from adapters._database.mysql.setup.scripts import account, own_account
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings
@@ -23,6 +25,8 @@ from adapters._database.setup.plan import SetupError
 from adapters._database.setup.reader_check import reader_problem
 from adapters._database.setup.survey import Relation
 
+_PLUGIN_NOT_LOADED: Final = 1524
+"""MySQL picks a random authentication plugin for an unknown login, and that can be one which is turned off."""
 _NEW_LOGIN_FIX: Final = (
     "Connect directly if a proxy knows only the logins that it was given, or add ?login-host=HOST to the URL to choose "
     "the host that the logins come from. Or name existing logins with --reader and --writer."
@@ -31,11 +35,17 @@ _NEW_LOGIN_FIX: Final = (
 
 @dataclass(frozen=True)
 class Login:
-    """An account with its grants. `rights` has the form that `reader_problem` judges."""
+    """An account with its grants.
+
+    Attributes:
+        rights: In the form that `reader_problem` judges.
+        calls_procedure: The catalog procedure exists, and the account can call it.
+    """
 
     account: str
     grants: Sequence[Grant] = ()
     rights: Sequence[tuple[str, str, str, str]] = ()
+    calls_procedure: bool = False
 
 
 async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
@@ -46,7 +56,7 @@ async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
         async with connected(replace(address, database=""), name, password) as query:
             user, _, host = (await query("SELECT CURRENT_USER()"))[0][0].rpartition("@")
             rights = [] if is_writer else await reader_rights(query, settings)
-            login = Login(account(user, host), await own_grants(query), rights)
+            login = Login(account(user, host), await own_grants(query), rights, await _can_call(query, settings))
     except MySQLError as error:
         fix = _NEW_LOGIN_FIX if has_own_logins(settings) else "Check its name and password."
         raise SetupError("login_refused", f'"{name}" cannot log in: {reason(error)}.', fix) from error
@@ -54,6 +64,14 @@ async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
         problem = f'Remit logs in as "{name}", but the server treats it as "{user}".'
         raise SetupError("login_replaced", problem, "Use the database's direct URL.")
     return login
+
+
+async def _can_call(query: Query, settings: Settings) -> bool:
+    try:
+        await query(f"CALL {procedure_name(settings)}({', '.join(map(literal, settings.location.marker))})")
+    except MySQLError:
+        return False
+    return True
 
 
 async def planned_login(settings: Settings, *, is_writer: bool, is_first_run: bool) -> tuple[Login, list[str]]:
@@ -64,7 +82,7 @@ async def planned_login(settings: Settings, *, is_writer: bool, is_first_run: bo
         try:
             return await tried_login(settings, is_writer=is_writer), []
         except SetupError as error:
-            if error_number(error) not in LOGIN_DENIED:
+            if error_number(error) not in (*LOGIN_DENIED, _PLUGIN_NOT_LOADED):
                 raise
     name = own_account(settings, settings.writer if is_writer else settings.reader)
     _, password = login_of(settings, is_writer=is_writer)
@@ -92,6 +110,33 @@ def readable_relations(settings: Settings, found: Survey, reader: Login, writer:
     grants = " ".join(f"{statement};" for statement in table_grants(settings, found, reader, Login(writer.account)))
     problem = f'"{settings.reader}" cannot read any table, and Remit does not change the rights of existing logins.'
     raise SetupError("no_tables", problem, f"As the tables' owner, run: {grants}")
+
+
+def object_grants(settings: Settings, found: Survey, reader: Login, writer: Login) -> list[str]:
+    """Return the grants on the marker table, the procedure and the views that the logins lack.
+
+    A grant stops a replica that lacks its login or its object, even if it changes nothing on the primary.
+    """
+    database = remit_database(settings)
+    statements = _missing_grant(writer, ["SELECT", "INSERT", "UPDATE"], *settings.location.marker)
+    is_replaced = bool(scripts.procedure_statements(settings, found))  # its grants are dropped with it
+    for login in (reader, writer):
+        keeps_grant = login.calls_procedure and not is_replaced
+        if not keeps_grant and missing_privileges(login.grants, ["EXECUTE"], database):
+            statements.append(f"GRANT EXECUTE ON PROCEDURE {procedure_name(settings)} TO {login.account}")
+    for table in masked_tables(settings):
+        statements += _missing_grant(reader, ["SELECT"], database, masking_view(settings, table))
+    return statements
+
+
+def _missing_grant(login: Login, needed: Sequence[str], database: str, table: str) -> list[str]:
+    held = {
+        each.privilege for each in login.grants if (each.schema, each.table) == (database, table) and not each.columns
+    }
+    missing = [name for name in missing_privileges(login.grants, needed, database) if name not in held]
+    if not missing or "ALL PRIVILEGES" in held:
+        return []
+    return [f"GRANT {', '.join(missing)} ON {quoted(database, table)} TO {login.account}"]
 
 
 def table_grants(settings: Settings, found: Survey, reader: Login, writer: Login) -> list[str]:

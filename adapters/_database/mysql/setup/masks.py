@@ -24,25 +24,35 @@ from adapters._database.setup.plan import SetupError
 from adapters._database.setup.survey import Relation
 
 
-def mask_statements(settings: Settings, found: Survey, reader: str) -> list[str]:
-    """Create the key and a view for each table with a masked column, and drop the views of former masks."""
+def key_statements(settings: Settings) -> list[str]:
+    """Create the key of the pseudonyms, unless it exists."""
+    if not settings.mask:
+        return []
+    return [
+        f"INSERT INTO {own_object(settings, 'writes')} (`key`, summary, written_at) "
+        f"VALUES ({literal(KEY_ROW)}, HEX(RANDOM_BYTES(32)), UTC_TIMESTAMP()) "
+        "ON DUPLICATE KEY UPDATE summary = summary"
+    ]
+
+
+def view_statements(settings: Settings, found: Survey) -> list[str]:
+    """Create a view for each table with a masked column."""
     masked = masked_tables(settings)
-    views = {masking_view(settings, table.name): table for table in found.relations if table.name in masked}
-    if len(views) != len(masked):
+    tables = [table for table in found.relations if table.name in masked]
+    if len(tables) != len(masked):
         raise SetupError("usage", "A column with a dot in its name cannot be masked.", "Use --leave-out for it.")
-    former = sorted(name for name in found.remit_views if is_masking_view(settings, name) and name not in views)
-    statements = [f"DROP VIEW IF EXISTS {quoted(found.remit_database, name)}" for name in former]
-    if views:
-        statements.append(
-            f"INSERT INTO {own_object(settings, 'writes')} (`key`, summary, written_at) "
-            f"VALUES ({literal(KEY_ROW)}, HEX(RANDOM_BYTES(32)), UTC_TIMESTAMP()) "
-            "ON DUPLICATE KEY UPDATE summary = summary"
-        )
-    for name, table in views.items():
-        view = quoted(remit_database(settings), name)
+    statements = []
+    for table in tables:
+        view = quoted(remit_database(settings), masking_view(settings, table.name))
         statements.append(f"CREATE OR REPLACE SQL SECURITY DEFINER VIEW {view} AS {_query(settings, found, table)}")
-        statements.append(f"GRANT SELECT ON {view} TO {reader}")
     return statements
+
+
+def former_view_statements(settings: Settings, found: Survey) -> list[str]:
+    """Drop the views of former masks."""
+    current = {masking_view(settings, table) for table in masked_tables(settings)}
+    former = sorted(name for name in found.remit_views if is_masking_view(settings, name) and name not in current)
+    return [f"DROP VIEW IF EXISTS {quoted(found.remit_database, name)}" for name in former]
 
 
 def _query(settings: Settings, found: Survey, table: Relation) -> str:

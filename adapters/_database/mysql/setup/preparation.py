@@ -16,22 +16,24 @@ from asyncmy.errors import MySQLError
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.errors import translate
+from adapters._database.mysql import marker_table
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
 from adapters._database.mysql.names import database_name, remit_database
-from adapters._database.mysql.setup import scripts
+from adapters._database.mysql.setup import masks, scripts
 from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
 from adapters._database.mysql.setup.doctor import require_catalog
 from adapters._database.mysql.setup.grants import missing_privileges
 from adapters._database.mysql.setup.logins import (
+    object_grants,
     planned_login,
     readable_relations,
     require_limited_reader,
     table_grants,
     tried_login,
 )
-from adapters._database.mysql.setup.masks import mask_statements
 from adapters._database.mysql.setup.placement import backup_notes, with_remit_database
+from adapters._database.mysql.setup.replication import NO_DATABASE, in_databases
 from adapters._database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
 from adapters._database.mysql.setup.scripts import own_account
 from adapters._database.mysql.setup.survey import Survey, engine_warnings, survey
@@ -115,19 +117,16 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
     reader, new_reader = asyncio.run(planned_login(settings, is_writer=False, is_first_run=saved is None))
     writer, new_writer = asyncio.run(planned_login(settings, is_writer=True, is_first_run=saved is None))
     creation = [*new_reader, *new_writer]
-    if not request.is_for_administrator:
-        require_owner_rights(settings, found, creates_logins=bool(creation))
-    statements = [*scripts.database_statements(settings), *creation]
-    statements += scripts.object_statements(settings, found, reader.account, writer.account)
-    offered = found.relations
+    grants = object_grants(settings, found, reader, writer)
     if has_own_logins(settings):
-        statements += table_grants(settings, found, reader, writer)
-    else:
+        grants += table_grants(settings, found, reader, writer)
+    if not request.is_for_administrator:
+        require_owner_rights(settings, found, creates_logins=bool(creation), changes_grants=bool(grants))
+    offered = found.relations
+    if not has_own_logins(settings):
         require_limited_reader(settings, found, reader)
         offered = readable_relations(settings, found, reader, writer)
-    statements += mask_statements(settings, found, reader.account)
-    if saved and remit_database(saved) != remit_database(settings):
-        statements += scripts.definition_removal_statements(saved)
+    statements = _statements(settings, found, saved, [*creation, *grants])
     notes = _table_notes(settings, found, offered) + _server_notes(settings, found, request)
     if creation and request.is_for_administrator:
         notes.append("This SQL contains the passwords of the new logins. Keep it secret.")
@@ -139,6 +138,21 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
         take_back=lambda: asyncio.run(_take_back(owner, settings)),
         revised=partial(_plan, owner, found),
         creates_marker=not has_marker,
+    )
+
+
+def _statements(settings: Settings, found: Survey, saved: Settings | None, for_logins: Sequence[str]) -> list[str]:
+    definitions = [*scripts.procedure_statements(settings, found), *masks.view_statements(settings, found)]
+    removal = masks.former_view_statements(settings, found)
+    if saved and remit_database(saved) != remit_database(settings):
+        removal += scripts.definition_removal_statements(saved)
+    has_earlier_objects = bool(found.remit_routines or found.remit_views)
+    return in_databases(
+        (found.database, [marker_table.create_statement(settings), *masks.key_statements(settings)]),
+        (NO_DATABASE, scripts.database_statements(settings) if definitions else []),
+        (remit_database(settings), definitions),
+        (NO_DATABASE, for_logins),
+        (found.remit_database if has_earlier_objects else NO_DATABASE, removal),
     )
 
 

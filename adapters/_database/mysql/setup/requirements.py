@@ -7,9 +7,10 @@ from typing import Final
 
 from adapters._database.mysql.names import quoted, remit_database
 from adapters._database.mysql.setup.grants import missing_privileges
-from adapters._database.mysql.setup.scripts import account
+from adapters._database.mysql.setup.scripts import quoted_account
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings
+from adapters._database.setup.logins import has_own_logins
 from adapters._database.setup.plan import SetupError
 
 _MYSQL_MIN: Final = (8, 0)
@@ -43,14 +44,15 @@ def require_writable(found: Survey) -> None:
         raise SetupError("setup_failed", problem, "Set binlog_format to ROW or MIXED.")
 
 
-def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: bool) -> None:
+def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: bool, changes_grants: bool) -> None:
     """Raise SetupError with the grants that the owner lacks."""
     user = found.account.rpartition("@")[0]
-    owner = owner_account(found)
+    owner = quoted_account(found.account)
     missing: list[str] = []
     grants = []
     for database, needed in _needed_privileges(settings, found).items():
-        if lacking := missing_privileges(found.grants, needed, database):
+        used = [privilege for privilege in needed if changes_grants or privilege != "GRANT OPTION"]
+        if lacking := missing_privileges(found.grants, used, database):
             missing += [privilege for privilege in lacking if privilege not in missing]
             grants.append(f"GRANT {', '.join(lacking)} ON {_granted_name(found, database)}.* TO {owner};")
     on_server = [grant for grant in found.grants if not grant.schema]
@@ -59,14 +61,13 @@ def require_owner_rights(settings: Settings, found: Survey, *, creates_logins: b
         grants.append(f"GRANT CREATE USER ON *.* TO {owner};")
     if missing:
         problem = f'"{user}" lacks {", ".join(missing)}, which setup needs. Nothing was changed.'
+        if "GRANT OPTION" in missing and not (has_own_logins(settings) or settings.mask):
+            problem += (
+                f" Setup needs no GRANT OPTION if both logins have EXECUTE on {remit_database(settings)}.*, and the "
+                f"writer has SELECT, INSERT and UPDATE on {found.database}.*."
+            )
         fix = "Use an administrator's login, or add --print-sql and give them the SQL. Or have them run: "
         raise SetupError("setup_failed", problem, fix + " ".join(grants))
-
-
-def owner_account(found: Survey) -> str:
-    """Return the owner's name as GRANT takes it."""
-    user, _, host = found.account.rpartition("@")
-    return account(user, host)
 
 
 def _needed_privileges(settings: Settings, found: Survey) -> dict[str, tuple[str, ...]]:

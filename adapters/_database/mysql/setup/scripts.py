@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
-from adapters._database.mysql import catalog_procedure, marker_table
+from adapters._database.mysql import catalog_procedure
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.names import (
     database_name,
@@ -34,6 +34,12 @@ def account(user: str, host: str) -> str:
     return f"{literal(user)}@{literal(host)}"
 
 
+def quoted_account(name: str) -> str:
+    """Return USER@HOST, in which the server reports an account, as GRANT takes it."""
+    user, _, host = name.rpartition("@")
+    return account(user, host)
+
+
 def own_account(settings: Settings, user: str) -> str:
     """Return the account that setup creates for the reader or the writer."""
     return account(user, parse_address(settings.url).login_host or "%")
@@ -58,19 +64,14 @@ def database_statements(settings: Settings) -> list[str]:
     return [f"CREATE DATABASE IF NOT EXISTS {quoted(remit_database(settings))}"]
 
 
-def object_statements(settings: Settings, found: Survey, reader: str, writer: str) -> list[str]:
-    """Create the marker table and the procedure. Workers may be using the procedure, so a current one is kept."""
-    procedure = catalog_procedure.procedure_name(settings)
+def procedure_statements(settings: Settings, found: Survey) -> list[str]:
+    """Create the procedure. Workers may be using it, so a current one is kept."""
     creation = catalog_procedure.create_statement(settings).strip()
     installed = [each for each in found.remit_routines if each.name == own_name(settings, "catalog")]
-    statements = [
-        marker_table.create_statement(settings),
-        f"GRANT SELECT, INSERT, UPDATE ON {own_object(settings, 'writes')} TO {writer}",
-    ]
     is_current = any(each.code and each.code in creation and each.definer == found.account for each in installed)
-    if not is_current or found.remit_database != remit_database(settings):
-        statements += [f"DROP PROCEDURE IF EXISTS {procedure}", creation]
-    return [*statements, f"GRANT EXECUTE ON PROCEDURE {procedure} TO {reader}, {writer}"]
+    if is_current and found.remit_database == remit_database(settings):
+        return []
+    return [f"DROP PROCEDURE IF EXISTS {catalog_procedure.procedure_name(settings)}", creation]
 
 
 def reader_grants(settings: Settings, found: Survey) -> list[Grant]:

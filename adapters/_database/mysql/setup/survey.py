@@ -19,8 +19,10 @@ from adapters._database.setup.notes import name_list
 from adapters._database.setup.survey import Relation
 
 _SERVER: Final = """
-SELECT DATABASE(), CURRENT_USER(), VERSION(), @@read_only, @@log_bin AND @@binlog_format = 'STATEMENT'
+SELECT DATABASE(), CURRENT_USER(), VERSION(), @@log_bin, @@binlog_format
 """
+# Aurora's readers set only the second one.
+_READ_ONLY: Final = "SELECT @@read_only, @@innodb_read_only"
 _LOG_READERS: Final = "SELECT 1 FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
 _COLUMNS: Final = f"""
 SELECT table_schema, table_name, column_name, {TYPE_NAME}, collation_name, generation_expression
@@ -81,6 +83,7 @@ class Survey:
     account: str
     version: str
     is_read_only: bool
+    has_binary_log: bool
     logs_statements: bool
     may_have_replicas: bool
     is_encrypted: bool
@@ -105,7 +108,9 @@ class Survey:
 
 async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> Survey:
     """Read the catalog."""
-    ((database, account, version, read_only, logs_statements),) = await query(_SERVER)
+    ((database, account, version, log_bin, log_format),) = await query(_SERVER)
+    has_binary_log = log_bin == "1"
+    (read_only,) = await query(_READ_ONLY)
     found = await query(_COLUMNS)
     views: dict[str, str] = dict(await query(_VIEWS))
     own_tables = {name for name in {*views, *(row[1] for row in found)} if is_own_name(marker_prefix, name)}
@@ -124,10 +129,11 @@ async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> 
         database=database,
         account=account,
         version=version,
-        is_read_only=read_only not in ("0", "OFF"),
-        logs_statements=logs_statements == "1",
+        is_read_only=any(value not in ("0", "OFF") for value in read_only),
+        has_binary_log=has_binary_log,
+        logs_statements=has_binary_log and log_format == "STATEMENT",
         is_encrypted=any(cipher for _, cipher in await query("SHOW SESSION STATUS LIKE 'Ssl_cipher'")),
-        may_have_replicas=await _may_have_replicas(query, grants),
+        may_have_replicas=has_binary_log and await _may_have_replicas(query, grants),
         grants=grants,
         relations=_relations(types, views, routines, {name for (name,) in await query(_SEQUENCES)}),
         own_tables=own_tables,
@@ -144,8 +150,6 @@ async def survey(query: Query, marker_prefix: str, remit_database: str = "") -> 
 
 
 async def _may_have_replicas(query: Query, grants: Sequence[Grant]) -> bool:
-    if await query("SELECT @@log_bin") == [("0",)]:
-        return False
     if status := await query("SHOW GLOBAL STATUS LIKE 'Slaves_connected'"):  # only MariaDB has it
         return int(status[0][1]) > 0
     sees_sessions = any(grant.privilege in ("PROCESS", "ALL PRIVILEGES") for grant in grants if not grant.schema)
