@@ -7,7 +7,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._groups import Progress, listed_calls, progress_of
+from execution.core._attachments import unsealed_saga
+from execution.core._changes import ChangeAction
+from execution.core._groups import Progress, link_of, listed_calls, progress_of
 from execution.core._readiness import (
     CONTINUES,
     FOLLOW_MS,
@@ -21,13 +23,14 @@ from execution.core._readiness import (
     write_step,
 )
 from execution.core._undo_order import UNDO_FIRST
-from execution.core.command import SagaState
-from execution.core.states import State
+from execution.core.command import SagaState, parse_receipt
+from execution.core.states import CommandKind, State
 from execution.proposal import CommandView, SystemMessage
 from execution.store import registry
 from execution.store._readiness import load_observation
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
+from execution.views._change_lists import signed_changes
 from execution.views._connector_status import is_connector_call
 
 _POLL_S: Final = 5.0
@@ -54,7 +57,11 @@ def with_readiness(conn: Connection, view: CommandView, saga: SagaState, catalog
     if view.ending != "completed" or view.undone_by or not is_connector_call(saga, catalog):
         return view
     seen = _current(conn, saga, now_ms)
-    return view if seen is None else _reported(view, "It", "call", seen)
+    if seen is None:
+        return view
+    if seen.readiness.state is ReadinessState.REVERTED and _is_reversed_by_plan(conn, saga):
+        seen = replace(seen, readiness=replace(seen.readiness, is_superseded=True))
+    return _reported(view, "It", "call", seen)
 
 
 def with_plan_readiness(
@@ -119,20 +126,45 @@ def _of_calls(
 ) -> dict[int, Observation]:
     """A call that a later one of the same plan has replaced or reverted is left out."""
     found: dict[int, Observation] = {}
-    later_objects: set[str | None] = set()
+    later_objects: set[tuple[str | None, str | None]] = set()
     for position in reversed(positions):
         call = registry.load_saga(conn, progress.calls[position - 1])
         if call.root.ending != "completed":
             return {}
+        target = _written_object(call)
+        has_later_call = target in later_objects
+        later_objects.add(target)
         if (startup := startup_of(call)) is None and load_observation(conn, call.root.command_id) is None:
             continue
         seen = None if undone_by(conn, call.root) else _current(conn, call, now_ms)
-        target = write_step(call).external_resource_id
-        is_replaced = seen is not None and seen.is_last and target in later_objects
+        is_replaced = seen is not None and seen.is_last and has_later_call
         if seen is not None and not is_replaced and (not awaited or (startup and startup.wait_s)):
             found[position] = seen
-        later_objects.add(target)
     return {position: seen for position, seen in found.items() if awaited or not seen.readiness.is_superseded}
+
+
+def _written_object(call: SagaState) -> tuple[str | None, str | None]:
+    """The row has only a hash of an ID that repeats an argument, so two calls may store one ID differently."""
+    step = write_step(unsealed_saga(call))
+    return step.target_system, step.external_resource_id
+
+
+def _is_reversed_by_plan(conn: Connection, call: SagaState) -> bool:
+    """Whether a later call of its plan has deleted the object, or has created the one that this call deleted."""
+    link = link_of(call.root)
+    if link is None or link.rollback or registry.find(conn, link.group_id) is None:
+        return False
+    later_ids = progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]
+    later = [registry.load_saga(conn, each) for each in later_ids]
+    target = _written_object(call)
+    same = [each for each in later if each.root.ending == "completed" and _written_object(each) == target]
+    return bool(same) and any(map(_deletes, (call, *same)))
+
+
+def _deletes(call: SagaState) -> bool:
+    checks = (row.receipt for row in unsealed_saga(call).members if row.kind is CommandKind.GATE and row.receipt)
+    changes = signed_changes([parse_receipt(receipt).data for receipt in checks]).changes
+    return bool(changes) and changes[0].action is ChangeAction.DELETE
 
 
 def _worst(seen: Mapping[int, Observation]) -> int:
