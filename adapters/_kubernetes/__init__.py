@@ -10,7 +10,8 @@ from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, Pat
 from adapters._kubernetes._operations import Operation
 from adapters._kubernetes._previews import Facts
 from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch, is_still_deleted
-from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
+from adapters._kubernetes._refusals import CHANGED_SINCE
+from adapters._kubernetes._undo import draft_undo
 from adapters._kubernetes.deletion import Deletion
 from adapters._kubernetes.ownership_check import find_conflicts
 from adapters._kubernetes.readiness import read_readiness

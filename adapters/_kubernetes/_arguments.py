@@ -85,7 +85,7 @@ class PatchArguments(ObjectArguments):
         None, description="status to patch an object's status, or resize to change a running pod's resources."
     )
     to_revision: Literal["previous"] | int | None = Field(
-        None, description="Instead of a patch: roll a Deployment back, like kubectl rollout undo."
+        None, description="Instead of a patch: roll a workload back, like kubectl rollout undo."
     )
 
     @model_validator(mode="after")

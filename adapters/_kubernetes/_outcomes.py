@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from adapters._kubernetes._content import visible
@@ -43,7 +44,11 @@ def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
 
 
 def result_of(call: KubeCall, address: Address, live: Object | None) -> Result:
-    """Describe the object as it is stored now."""
+    """Describe the object as it is stored now, and what an undo leaves or loses."""
+    return replace(_describe(call, address, live), notice=dig(call.saved, "notice") or "")
+
+
+def _describe(call: KubeCall, address: Address, live: Object | None) -> Result:
     kind = address.kind
     data = {"api_version": kind.api_version, "kind": kind.name, "namespace": address.namespace, "name": address.name}
     is_deletion = call.approved["object"]["action"] == ChangeAction.DELETE

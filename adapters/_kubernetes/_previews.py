@@ -34,6 +34,7 @@ from adapters._kubernetes.replacements import replacing_controller
 from adapters._kubernetes.startups import is_held_back
 from adapters._kubernetes.traffic import traffic_after
 from adapters._kubernetes.undo_rights import why_undo_is_refused
+from adapters._kubernetes.undo_scope import undo_outlook
 from remit import Change, ChangeAction, ChangeList, Fact, Preview
 
 NAMES_PER_KIND_MAX: Final = 10
@@ -126,7 +127,7 @@ async def _why_final(call: KubeCall, draft: Draft, dependents: Dependents, manag
 async def _notes(call: KubeCall, draft: Draft, dependents: Dependents, *, is_undoable: bool) -> list[str]:
     shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
     if is_undoable and call.original is None:
-        shown += later_actions(draft)
+        shown += [*later_actions(draft), *await undo_outlook(call, draft)]
         if draft.after is None:
             shown.append(recreation_note(draft, dependents))
     if draft.request.keeps_dependents:

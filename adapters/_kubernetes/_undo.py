@@ -11,7 +11,7 @@ from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes._fields import Object, Overlap, carry_over, differences, dig, matches
 from adapters._kubernetes._kinds import NAMESPACE, Address
 from adapters._kubernetes._operations import original_address
-from adapters._kubernetes._refusals import CHANGED_SINCE as CHANGED_SINCE
+from adapters._kubernetes._refusals import CHANGED_SINCE
 from adapters._kubernetes._requests import Request, Verb, replacement
 from adapters._kubernetes.edits import comparable, controller_annotations, is_autoscaled, without_replicas
 from adapters._kubernetes.undo_scope import sparing_claims
