@@ -13,6 +13,8 @@ from adapters._kubernetes._requests import MANAGER
 from adapters._kubernetes._rollouts import rollout_state
 from adapters._kubernetes._secrets import holds_values
 from adapters._kubernetes.edits import comparable, is_autoscaled, state_digests, without_replicas
+from adapters._kubernetes.handover import saved_handover
+from adapters._kubernetes.managed_fields import value_at
 from remit import ChangeAction, Conflict, Result
 
 DIFFERING_FIELDS_MAX: Final = 10
@@ -31,10 +33,10 @@ def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
     if state["action"] == ChangeAction.CREATE:
         if live is None and dig(saved, "after", "spec", "ttlSecondsAfterFinished") is None:
             return False
-        if live is not None and _is_created(call, address.kind, live):
+        if live is not None and (_is_created(call, address.kind, live) or _holds_new_field(call, address.kind, live)):
             return True
     elif live is not None and is_approved_object:
-        if _is_changed(call, address.kind, live):
+        if _is_changed(call, address.kind, live) or _holds_new_field(call, address.kind, live):
             return True
         if _is_untouched(call, address.kind, live):
             return False
@@ -108,6 +110,18 @@ def _is_changed(call: KubeCall, kind: Kind, live: Object) -> bool:
         return matches(carry_over(call.saved["before"], call.saved["after"], content), content)
     except Overlap:
         return False
+
+
+def _holds_new_field(call: KubeCall, kind: Kind, live: Object) -> bool:
+    """Until its handover, the write owns what it set. One such field proves it, whatever was edited since."""
+    handover = saved_handover(call.saved)
+    if handover is None or dig(call.saved, "after") is None:
+        return False
+    content = _content(call, kind, live)
+    return any(
+        value_at(call.saved["before"], path) != value_at(content, path) == value_at(call.saved["after"], path)
+        for path in handover.paths_in(live)
+    )
 
 
 def _is_untouched(call: KubeCall, kind: Kind, live: Object) -> bool:
