@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator
-from datetime import datetime
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -15,7 +13,6 @@ _IMAGE_ERRORS: Final = frozenset(
 )
 _START_ERRORS: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
 _LOOP_RESTARTS_MIN: Final = 2
-_BRIEF_RUN_S: Final = 30.0
 
 
 class Cause(StrEnum):
@@ -84,6 +81,7 @@ def pod_obstacles(pod: Object) -> Iterator[Obstacle]:
 
 
 def _container_obstacle(status: Object, *, is_last_run: bool) -> Obstacle | None:
+    """A container that runs again after a crash may only be slow to start."""
     waiting = dig(status, "state", "waiting") or {}
     said = ": ".join(filter(None, (waiting.get("reason"), waiting.get("message"))))
     if waiting.get("reason") in _IMAGE_ERRORS:
@@ -91,19 +89,11 @@ def _container_obstacle(status: Object, *, is_last_run: bool) -> Obstacle | None
     if waiting.get("reason") in _START_ERRORS:
         return Obstacle(Cause.CONFIGURATION, said)
     ended = dig(status, "state", "terminated") or dig(status, "lastState", "terminated") or {}
-    has_failed = ended.get("exitCode") and (is_last_run or _is_between_crashes(status))
+    is_looping = dig(status, "state", "terminated") and status.get("restartCount", 0) >= _LOOP_RESTARTS_MIN
+    has_failed = ended.get("exitCode") and (is_last_run or is_looping)
     has_crashed = waiting.get("reason") == "CrashLoopBackOff" or has_failed
     if status.get("ready") or not has_crashed:
         return None
     last_exit = f"{ended.get('reason', 'Error')} with exit code {ended.get('exitCode')}" if ended else ""
     detail = "; ".join(filter(None, (said, last_exit, f"{status.get('restartCount', 0)} restarts")))
     return Obstacle(Cause.MEMORY if ended.get("reason") == "OOMKilled" else Cause.CRASH, detail)
-
-
-def _is_between_crashes(status: Object) -> bool:
-    """A crash loop runs briefly between its waits. A container that keeps running may only be slow to start."""
-    if status.get("restartCount", 0) < _LOOP_RESTARTS_MIN:
-        return False
-    if started := dig(status, "state", "running", "startedAt"):
-        return time.time() - datetime.fromisoformat(started).timestamp() < _BRIEF_RUN_S
-    return bool(dig(status, "state", "terminated"))

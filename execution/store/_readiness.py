@@ -41,6 +41,13 @@ def load_observation(conn: Connection, root_id: str) -> Observation | None:
     return _observations(conn, newest).get(root_id)
 
 
+def observation_at(conn: Connection, root_id: str, at_ms: int) -> Observation | None:
+    """Return the observation that was the command's newest at that time."""
+    documents = conn.execute(_DOCUMENTS.where(_ATTACHED.root_id == root_id).order_by(_ATTACHED.seq.desc()))
+    observed = (Observation.of(json.loads(bytes(content))) for _, content in documents.all() if content)
+    return next((each for each in observed if each.since_ms <= at_ms), None)
+
+
 def recent_writes(conn: Connection, tenant: str, systems: Collection[str], since_ms: int) -> list[str]:
     """Return the commands on these systems that have succeeded since that time, newest first."""
     is_recent = _is_recent(tenant, FOLLOWED_COMMANDS_MAX) & (C.completed_at_ms > since_ms)

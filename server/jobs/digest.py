@@ -24,7 +24,7 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.ports.alerts import Alert, Notifier
 from execution.store import pending, periodic_jobs, registry, token_replays
-from execution.store._readiness import StuckWrite, stuck_writes
+from execution.store._readiness import StuckWrite, observation_at, stuck_writes
 from execution.store.connection import Connection
 from execution.store.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.errors import StoreError
@@ -264,7 +264,8 @@ def _stuck_writes_alert(conn: Connection, settings: Settings, after_ms: int, unt
     if not settings.intent:
         return None
     stuck = stuck_writes(conn, settings.gateway.tenant, until_ms - FOLLOW_MS)
-    fresh = {each.job.command_id: each for each in stuck if after_ms < _confirmed_ms(each) <= until_ms}
+    confirmed = (each for each in stuck if after_ms < _confirmed_ms(each) <= until_ms)
+    fresh = {each.job.command_id: each for each in confirmed if not _was_reported(conn, each, after_ms)}
     if not fresh:
         return None
     summary = "1 change was made but is stuck" if len(fresh) == 1 else f"{len(fresh)} changes were made but are stuck"
@@ -280,6 +281,14 @@ def _confirmed_ms(stuck: StuckWrite) -> int:
     confirm_s = stuck.seen.readiness.confirm_s
     lasted_ms = stuck.seen.since_ms + int((STUCK_FOR_S if confirm_s is None else confirm_s) * 1000)
     return max(lasted_ms, stuck.job.completed_at_ms or 0)
+
+
+def _was_reported(conn: Connection, stuck: StuckWrite, alerted_until_ms: int) -> bool:
+    """Whether it was stuck for the same reason at the last alert. What keeps crashing gets stuck again and again."""
+    then = observation_at(conn, stuck.call.command_id, alerted_until_ms + WRITTEN_WITHIN_MS)
+    if then is None or not then.needs_attention or then.readiness.reason != stuck.seen.readiness.reason:
+        return False
+    return _confirmed_ms(stuck._replace(seen=then)) <= alerted_until_ms
 
 
 def _describe_stuck_write(stuck: StuckWrite, settings: Settings) -> str:

@@ -1,7 +1,6 @@
 """Readiness is judged as kubectl and kstatus judge it, and a rollout that stays stuck raises an alert."""
 
 import json
-from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -35,18 +34,14 @@ def status(shop):
 @pytest.mark.parametrize(
     ("state", "restarts", "is_crashing"),
     [
-        (5, 1, False),
+        ({"running": {}}, 1, False),
+        ({"running": {}}, 4, False),
         (KILLED, 0, False),
-        (120, 4, False),
-        (5, 4, True),
         (KILLED, 4, True),
         ({"waiting": {"reason": "CrashLoopBackOff"}}, 1, True),
     ],
 )
 def test_a_restart_with_a_slow_start_is_no_crash_loop(state, restarts, is_crashing):
-    """A number is for how many seconds the container has been running."""
-    if isinstance(state, int):
-        state = {"running": {"startedAt": (datetime.now(UTC) - timedelta(seconds=state)).isoformat()}}
     container = {"name": "web", "ready": False, "restartCount": restarts, "state": state, "lastState": KILLED}
     starting = manifest("Pod", "web", spec={"restartPolicy": "Always"}, status={"containerStatuses": [container]})
     assert any(pod_obstacles(starting)) == is_crashing
@@ -113,3 +108,18 @@ async def test_a_job_that_removes_itself_reports_how_it_ended(tools, shop, kubel
     wait_until(lambda: shop.get("jobs", "migrate") is None, timeout_s=60)
     found = await settled_readiness(tools, created)
     assert (found.state, words in found.reason, found.is_superseded) == (state, True, False)
+
+
+async def test_a_crash_loop_that_runs_between_its_waits_raises_one_alert(desk, shop, kubelet, monkeypatch):
+    monkeypatch.setattr("adapters._kubernetes.readiness.STUCK_S", 0)
+    monkeypatch.setattr("server.jobs.digest.WRITTEN_WITHIN_MS", 0)
+    async with followed(desk) as agent:
+        at = _SERVING[desk.home][0]
+        failed = await agent.run("prod_apply", {"manifest": workload(image="web:crash")})
+        await status_with(agent, failed, "keeps crashing")
+        assert [each.kind for each in await claim_due_alerts(at, at.clock.now_ms())] == ["commands.stuck"]
+        kubelet.healthy.add("web:crash")
+        ready = await status_with(agent, failed, "became ready")
+        kubelet.healthy.clear()
+        await status_with(agent, ready, "keeps crashing")
+        assert await claim_due_alerts(at, at.clock.now_ms() + 3_600_000) == ()
