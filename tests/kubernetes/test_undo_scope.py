@@ -223,3 +223,18 @@ async def test_a_claim_that_was_bound_to_an_existing_volume_is_not_deleted(tools
     shop.patch(CLAIMS, "data", {"spec": {"volumeName": "archive"}})
     await assert_changed_since(tools, undo)
     assert list(live(shop, CLAIMS)) == ["data"]
+
+
+async def test_a_new_kind_is_not_deleted_while_it_has_someone_elses_object(admin_tools, shop, cluster):
+    group = f"{shop.namespace}.example.com"
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    names = {"kind": "Gadget", "plural": "gadgets"}
+    spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
+    definition = manifest("CustomResourceDefinition", f"gadgets.{group}", "apiextensions.k8s.io/v1", spec=spec)
+    undo = await admin_tools.run("apply", manifest=definition)
+    path = f"/apis/{group}/v1/namespaces/{shop.namespace}/gadgets"
+    cluster.create(path, manifest("Gadget", "theirs", f"{group}/v1"))
+    await assert_changed_since(admin_tools, undo)
+    assert cluster.admin.delete(f"{path}/theirs").is_success
+    await admin_tools.undo(undo)
+    wait_until(lambda: cluster.admin.get(path).status_code == 404, timeout_s=60)
