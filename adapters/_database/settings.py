@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from typing import ClassVar, Final, Self
+from typing import ClassVar, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
@@ -34,6 +34,10 @@ class Settings(BaseModel):
     )
     search_path: tuple[str, ...] = Field(
         default=(), description="The schemas in which unqualified names are looked up."
+    )
+    time_zone: str = Field(default="", description="PostgreSQL's TimeZone, if it is not the database's own.")
+    date_order: Literal["", "DMY", "MDY", "YMD"] = Field(
+        default="", description="How PostgreSQL reads a date such as 01/02/03, if not as the database's DateStyle says."
     )
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")

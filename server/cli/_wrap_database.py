@@ -35,7 +35,7 @@ _PASSWORDS: Final = ("reader_password", "writer_password")
 _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
     *("leave_out", "include", "mask", "mask_credentials", "settings_tables"),
-    *("all_rows", "policy_settings", "confirmed_publications"),
+    *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
 )
 _ROW_CHOICES: Final = """
 Run it?

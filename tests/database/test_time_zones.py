@@ -3,10 +3,13 @@
 import pytest
 
 from adapters._database.mysql.session import PINNED
+from tests.connectors import connected
 from tests.database.own_client import tried
 from tests.database.test_reads import query
-from tests.database.writing import Writer
+from tests.database.wrapping import wrapped
+from tests.database.writing import Writer, arguments
 from tests.database.zones import HOUR, in_utc, on_all_zones, on_mysql_zones
+from tests.integration.wrapped.conftest import WrapDesk
 
 pytestmark = pytest.mark.services
 ROWS = "SELECT id, CONCAT(at), CONCAT(other), n FROM t ORDER BY id, at"
@@ -77,3 +80,20 @@ async def test_now_is_the_true_instant_in_the_repeated_hour_and_triggers_see_loc
     local = zoned.zone.local(now)
     stored = zoned.sql("SELECT UNIX_TIMESTAMP(at), CONCAT(wall), CONCAT(made) FROM t ORDER BY id")
     assert (stored[0], stored[1][1:]) == ((now.timestamp(), local, local), ("2025-07-01 00:00:00", local))
+
+
+@pytest.mark.parametrize("level", ["DATABASE {0.name}", "ROLE {0.owner}", "ROLE {0.owner} IN DATABASE {0.name}"])
+async def test_postgresql_uses_the_zone_and_the_order_of_dates_that_the_owner_has(pg, level, tmp_path):
+    alter = f"ALTER {level.format(pg)} SET"
+    pg.sql(f"{alter} timezone = 'Europe/Berlin'; {alter} DateStyle = 'German'")
+    pg.sql(
+        """CREATE TABLE t (id int PRIMARY KEY, at timestamptz);
+        INSERT INTO t VALUES (1, '2025-06-30 23:30'), (2, '2025-07-01 00:30')"""
+    )
+    desk = WrapDesk(tmp_path / "home")
+    await wrapped(desk, pg)
+    async with connected(desk) as agent:
+        found = await agent.read("shop_sql", sql="SELECT at FROM t WHERE at < '01.07.2025'")
+        assert found["untrusted"]["rows"] == [["2025-06-30 23:30:00+02"]]
+        await agent.run("shop_sql", arguments("DELETE FROM t WHERE at < '01.07.2025'"))
+    assert pg.sql("SELECT id FROM t") == [(2,)]

@@ -33,6 +33,8 @@ class MysqlLocation(Location):
         parse_address(settings.url)
         if settings.search_path or settings.all_rows or settings.policy_settings:
             raise ValueError("search_path, all_rows and policy_settings are only for PostgreSQL")
+        if settings.time_zone or settings.date_order:
+            raise ValueError("time_zone and date_order are only for PostgreSQL; MySQL uses the server's time zone")
 
     def describe(self) -> str:
         """Name the database for approvers."""

@@ -124,6 +124,10 @@ class PostgresqlSession(Session):
             "idle_in_transaction_session_timeout": timeout_ms,
             "lock_timeout": str(math.ceil(self.settings.lock_timeout_s * 1000)),
         }
+        if self.settings.time_zone:
+            local["TimeZone"] = self.settings.time_zone
+        if self.settings.date_order:
+            local["DateStyle"] += f", {self.settings.date_order}"
         mode = "READ COMMITTED READ WRITE" if is_writer else "REPEATABLE READ READ ONLY"
         statements = [f"BEGIN ISOLATION LEVEL {mode}"]
         statements += [f"SET LOCAL {name} = {literal(value)}" for name, value in local.items()]

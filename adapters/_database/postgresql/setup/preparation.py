@@ -14,6 +14,7 @@ from adapters._database.postgresql.setup import logins, scripts
 from adapters._database.postgresql.setup.backups import DUMPING_ROLES, Backups
 from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters._database.postgresql.setup.exposure import EXPOSURES, exposure_warnings
+from adapters._database.postgresql.setup.local_time import role_time_settings
 from adapters._database.postgresql.setup.masks import mask_statements
 from adapters._database.postgresql.setup.needs import Needs
 from adapters._database.postgresql.setup.reader_rights import READER_RIGHTS
@@ -237,6 +238,8 @@ def _settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request
     values = {
         "url": url,
         "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
+        # Saved undos hold times as text, which another zone would make look changed.
+        **({} if saved else role_time_settings(owner)),
         **login_settings(request, logins.login_suffix(owner)),
     }
     return Settings(**request.earlier_settings | values)
