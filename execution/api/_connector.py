@@ -127,6 +127,8 @@ class Undo(ConditionalWrite):
     Args:
         preview: Returns a `Preview`, and must not write. Remit runs it again just before the write, and stops unless
             the state is the approved one. In an undo, it raises `Rejected("changed_since")` after someone's change.
+            If it takes over 14 seconds while the connector's `check` passes, the call is refused. It can raise
+            `Rejected("too_large_to_preview")` sooner, with its own advice.
         apply: Makes the write and returns a `Result`. The system itself must refuse the write unless the objects are
             still as approved, and must not apply it twice, because it is sent again if `lookup` finds nothing.
             Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown. If the system

@@ -20,6 +20,7 @@ from execution.api._change_results import show_changes
 from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Incomplete, Preview, Write
 from execution.api._partial_writes import as_completed, partial_receipt, run_completion
 from execution.api._restored_calls import has_only_placeholders
+from execution.api._slow_previews import preview_in_time
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
@@ -39,6 +40,7 @@ from execution.core._check_fields import (
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
+from execution.core._preview_limit import TOO_LARGE
 from execution.core._projection import Projection, active_projection
 from execution.core._read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._readiness import WAIT_MAX_S
@@ -194,7 +196,7 @@ class ConnectorBinding(BoundIntent):
     async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:
         call = await self.context(check.name, ports, context)
         try:
-            preview = await self._call_user_code("check", self.operation.preview, call)
+            preview = await self._preview(call)
             if problem := _preview_problem(preview, secrets_of(call.settings)):
                 _LOG.warning("the preview of %s.%s is invalid: %s", self.intent.name, self.write.name, problem)
                 return (CheckFinding(code=INVALID, where=context.params["object_id"], message=problem, is_final=True),)
@@ -203,12 +205,21 @@ class ConnectorBinding(BoundIntent):
         except UserCodeError as error:
             return CannotTell(code="check_raised" if error.is_bug else "connection_failed")
         except Unprepared as error:
+            if error.code == TOO_LARGE:  # the engine tries again only if the call was approved
+                return CannotTell(code=TOO_LARGE, message=error.message)
             if error.failure is FailureClass.TRANSIENT or is_outage(error.code):
                 return CannotTell(
                     code=error.code, retry_after_s=error.retry_after_s, outage=True, message=error.message
                 )
             where = context.params["object_id"]
             return (CheckFinding(code=error.code, where=where, message=error.message, is_final=True),)
+
+    async def _preview(self, call: Call[Any, Any]) -> Any:
+        check = self.connector.check
+        check_system = (
+            None if check is None else partial(self._call_user_code, "probe", lambda _: check(call.client), call)
+        )
+        return await preview_in_time(self._call_user_code("check", self.operation.preview, call), check_system)
 
     def _shown(self, call: Call[Any, Any], preview: Preview) -> Result:
         secrets = secrets_of(call.settings)

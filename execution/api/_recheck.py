@@ -7,6 +7,7 @@ from execution.api._write_checks import run_write_check
 from execution.core._attachments import full_receipt, opened_receipt
 from execution.core._check_fields import ADVISORY_FIELD, STATE_FIELD
 from execution.core._groups import is_group, progress_of
+from execution.core._preview_limit import TOO_LARGE
 from execution.core._same_finding import same_finding
 from execution.core.apply import throttle_name
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
@@ -48,7 +49,7 @@ async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:
     if request is None or progress_of(saga).calls:
         return _UNKNOWN
     found = await find_change(env, saga.root, request.subject, advisory=True)
-    if isinstance(found, CallRefusal):
+    if isinstance(found, CallRefusal) and found.code != TOO_LARGE:
         return {"result": changed_call(found.position, runs_anyway=found.code == OTHER_DIFF)}
     return {"result": UNCHANGED} if found is None else _UNKNOWN
 

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, assert_never
 
+from execution.core._preview_limit import TOO_LARGE
 from execution.core.definition import OnRefused
 from execution.core.duplicates import count_duplicates
 from execution.core.frozen import fast_init
@@ -186,7 +187,7 @@ def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Step
         if answer.failure is FailureClass.CONFLICT:
             return _conflict_decision(T.FOUND_FOREIGN, answer.code, ())
         return _failure_decision(at, (T.NOT_APPLIED, T.GIVEN_UP), answer.failure, answer.code, at.on_refused)
-    return _retry_or_fail(at, answer.code, answer.retry_after_s, jitter, outage=True)
+    return _retry_or_fail(at, answer.code, answer.retry_after_s, jitter, outage=answer.code != TOO_LARGE)
 
 
 def _decision_for_blocked_resend(code: str) -> StepDecision:

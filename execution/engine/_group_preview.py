@@ -16,6 +16,7 @@ from execution.catalog import CatalogEntry
 from execution.core._attachments import SALT, unsealed_plan
 from execution.core._check_fields import ADVISORY_FIELD, DIFF_FIELD
 from execution.core._groups import Reversibility, listed_calls
+from execution.core._preview_limit import TOO_LARGE
 from execution.core._projection import Projection, projecting
 from execution.core._refusals import REFUSALS
 from execution.core._root_context import root_context
@@ -107,7 +108,7 @@ async def _preview_in_order(
         is_independent = position == 1 or (call.strict and call.target not in targets)
         found = await _preview_call(env, group, intent, call, is_independent=is_independent)
         if isinstance(found, CannotTell):
-            return found
+            return CallRefusal(position, found.code, found.message) if found.code == TOO_LARGE else found
         if isinstance(found, CheckFinding):
             return CallRefusal(position, found.code, found.message)
         outlook = await promises.judge(position, intent, call, _context(env, group, call, found.receipts))
@@ -174,7 +175,7 @@ async def _preview_call(
         if isinstance(found, Receipt):
             receipts[gate.name] = found
         elif isinstance(found, CannotTell):
-            if is_independent or is_outage(found.code):
+            if is_independent or is_outage(found.code) or found.code == TOO_LARGE:
                 return found
             warnings.append(_UNCHECKED.format(name=name, what="cannot run"))
             break

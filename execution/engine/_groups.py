@@ -33,6 +33,7 @@ from execution.core._groups import (
     Reversibility,
     StopCall,
 )
+from execution.core._preview_limit import TOO_LARGE
 from execution.core._readiness import NOT_READY
 from execution.core._readings import Readings
 from execution.core._references import is_usable, like_sample, value_at, with_value
@@ -51,7 +52,7 @@ from execution.engine._group_preview import DAMAGED, CallRefusal, find_change, p
 from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
 from execution.engine._group_waits import Holdup, find_holdup
 from execution.engine._readiness import attach_observation
-from execution.engine.gates import _retry_unread_gate
+from execution.engine.gates import _may_preview_again, _retry_unread_gate
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import approval_problem, is_withdrawn
 from execution.proposal import IntakeRefused, Proposal
@@ -110,6 +111,8 @@ async def _record_failed_preview(drive: LeasedSaga, gate_id: str, found: CallRef
     """Retry a read that failed. A call that cannot run ends the group before anything is written."""
     gate = drive.definition.part(drive.saga.member(gate_id).command_type)
     assert isinstance(gate, CheckGate)
+    if found.code == TOO_LARGE and _may_preview_again(drive, gate_id, gate):
+        found = CannotTell(code=found.code, message=found.message)
 
     def journal_result(draft: UnitOfWork) -> None:
         if isinstance(found, CannotTell):

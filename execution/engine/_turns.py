@@ -7,15 +7,16 @@ the next ones, and polling covers for a lost wake-up. After a restore or a move,
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from execution.core._groups import is_awaiting_restore_review, link_of
 from execution.core._order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
 from execution.core.apply import void_approvals
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, DueSaga, SagaState
 from execution.core.next_action import Next, release_held_steps
-from execution.core.states import ApprovalState, Blocker
+from execution.core.states import ApprovalState, Blocker, CommandKind
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
@@ -23,8 +24,8 @@ from execution.policy.approvers import rule_name
 from execution.store import _turns as turns
 from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
-from execution.store.errors import CommandNotFound
-from execution.store.registry import load_saga
+from execution.store.errors import CommandNotFound, Stale
+from execution.store.registry import load_saga, load_saga_if
 
 
 class TurnLost(Exception):
@@ -124,7 +125,27 @@ async def yield_turn(drive: LeasedSaga, command_id: str, turn: Turn) -> Next:
         draft.block(Blocker.AWAITING_TURN, cause)
         draft.set(command_id, next_retry_at_ms=next_poll_ms(drive.env, turn, draft.now_ms))
 
-    return await drive.commit(journal_result)
+    following = await drive.commit(journal_result)
+    for earlier_id in turn.line.ahead:
+        await _retry_check_now(drive.env, earlier_id)
+    return following
+
+
+async def _retry_check_now(env: WorkerContext, root_id: str) -> None:
+    """End the backoff of an earlier call's failed check. Its next result decides whether later calls wait for it."""
+    saga = await env.store.hot(lambda conn: load_saga_if(conn, root_id, lambda root: root.lease_owner is None))
+    if saga is None or saga.approvals:
+        return
+    draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
+    gates = (row for row in saga.members if row.kind is CommandKind.GATE and not row.is_terminal)
+    waiting = next((row for row in gates if (row.next_retry_at_ms or 0) > draft.now_ms), None)
+    if waiting is None:
+        return
+    draft.set(waiting.command_id, next_retry_at_ms=draft.now_ms)
+    draft.set(root_id, next_check_at_ms=draft.now_ms)
+    with suppress(Stale):
+        await env.store.commit(draft.unit())
+        env.wake(DueSaga(root_id, saga.root.tenant))
 
 
 def next_poll_ms(env: WorkerContext, turn: Turn, now_ms: int) -> int:

@@ -13,6 +13,7 @@ from typing import Any, Final
 from execution.core import decide
 from execution.core._attachments import SEALED, split_off_erasable_subject
 from execution.core._groups import is_group, link_of
+from execution.core._preview_limit import TOO_LARGE
 from execution.core.apply import apply_decision, gate_of, landed_receipt, record_message, record_receipt, void_approvals
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
 from execution.core.decide import StepDecision
@@ -52,6 +53,8 @@ async def _run_check_gate(drive: LeasedSaga, command_id: str) -> Next:
     assert isinstance(gate, CheckGate)
     found = await drive.with_heartbeat(drive.env.performer.check(gate, drive.context(command_id)))
     _report_read_to_throttle(drive, command_id, found)
+    if isinstance(found, CannotTell) and found.code == TOO_LARGE and not _may_preview_again(drive, command_id, gate):
+        found = (CheckFinding(code=TOO_LARGE, where=row.object_id, message=found.message, is_final=True),)
     texts: Mapping[str, Any] = {}
     if gate.compare is not None and isinstance(found, tuple) and any(f.code in gate.compares for f in found):
         texts = await store_comparison(drive, command_id, gate.compare)
@@ -77,6 +80,12 @@ async def _run_check_gate(drive: LeasedSaga, command_id: str) -> Next:
             draft.move(command_id, Trigger.SUCCEEDED)
 
     return await drive.commit(journal_result)
+
+
+def _may_preview_again(drive: LeasedSaga, command_id: str, gate: CheckGate[Any]) -> bool:
+    """Whether a preview that ran out of time is retried. That of an approved plan has succeeded before."""
+    is_approved = link_of(drive.saga.root) is not None or bool(drive.saga.approvals)
+    return is_approved and gate.retry.allows(drive.saga.member(command_id).attempt_count + 1)
 
 
 def _report_read_to_throttle(drive: LeasedSaga, command_id: str, result: object) -> None:
@@ -121,6 +130,7 @@ def _retry_unread_gate(
     drive: LeasedSaga, draft: UnitOfWork, command_id: str, gate: CheckGate[Any], found: CannotTell
 ) -> None:
     """Retry a gate whose read failed, and open a review when the retries run out."""
+    draft.set(command_id, last_attempt_at_ms=draft.now_ms)  # later calls compare it to decide whether they must wait
     if _retry_in_outage(drive, draft, command_id, found):
         return
     row = draft.row(command_id)

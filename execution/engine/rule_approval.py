@@ -21,13 +21,14 @@ from capabilities.issuer import RiskClass
 from execution.core._attachments import SEALED, document_digest, full_subject
 from execution.core._check_fields import WARNING_FIELD
 from execution.core._groups import is_group, link_of
+from execution.core._order import WriteOrder
 from execution.core._person import person_of
 from execution.core._tools import has_tool_error, intent_name, required_token_action
 from execution.core._undo import undoes
 from execution.core.command import Approval, Command, SagaState, parse_params
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
-from execution.core.states import ApprovalState
+from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._restored_state import ask_person
 from execution.engine.leased_saga import Guard, LeasedSaga
@@ -44,6 +45,7 @@ from execution.policy.approvers import (
 from execution.store import _object_history, _tool_calls, acts, authority, registry, rule_usage
 from execution.store._jobs import PrefetchingWork
 from execution.store._read_ahead import prefetched
+from execution.store._turns import overtaken_by
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
 from execution.store.statements import fetch_each
@@ -148,6 +150,7 @@ def _matching_rules(
         _reason_to_need_person(drive, details, risk)
         or _warning_needs_person(drive.saga, request)
         or _history_needs_person(conn, drive.saga)
+        or _order_needs_person(conn, drive)
         or _may_be_retry(conn, drive.saga.root, began_ms())
     ):
         return [], [why]
@@ -221,6 +224,16 @@ def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
     if any(WARNING_FIELD in result["data"] for result in facts.values()):
         return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
     return None
+
+
+def _order_needs_person(conn: Connection, drive: LeasedSaga) -> str | None:
+    """Later calls go on while a check fails. This call could then overwrite what the agent meant to come after it."""
+    saga = drive.saga
+    had_failed_check = any(row.kind is CommandKind.GATE and row.last_attempt_at_ms for row in saga.members)
+    if not had_failed_check or drive.env.catalog.write_order(saga.root) is WriteOrder.PARALLEL:
+        return None
+    later_id = overtaken_by(conn, saga.root)
+    return later_id and f"The later call {later_id} ran first, and may have changed the same object."
 
 
 def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:

@@ -2,6 +2,9 @@
 
 A call's place in the line follows from rows that exist anyway, so a crash leaves no queue or lock to repair. A call
 waits only for earlier calls and for writes in flight, so two calls never wait for each other.
+
+An earlier call is *stalled* if its check has failed since a later call passed its own. The server works then, so the
+later call goes on unless both change the same object. After an outage the next check succeeds, and the order holds.
 """
 
 from __future__ import annotations
@@ -9,20 +12,22 @@ from __future__ import annotations
 import json
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, exists, func, literal_column, or_, select, tuple_
 
+from execution.core._objects import is_title_hash, objects_of, stored_objects
 from execution.core._order import WriteOrder, proposal_order
 from execution.core.command import Approval, Command, DueSaga
 from execution.core.events import FactType
 from execution.core.states import TERMINAL, ApprovalState, AttemptSettlement, Blocker, CommandKind, Phase, State
-from execution.store import journal, schema
+from execution.store import journal, registry, schema
 from execution.store.connection import Statement
 from execution.store.registry import ROOTS, C
 from execution.store.statements import CompiledQuery, fetch_each
 
 _APPROVAL: Final = schema.APPROVALS.c
+_OWN_APPROVAL: Final = schema.APPROVALS.alias("own_approval").c
 _ATTEMPT: Final = schema.ATTEMPTS.c
 _LOCK: Final = schema.LOCKS.c
 _STEP: Final = schema.COMMANDS.alias("step").c
@@ -60,20 +65,31 @@ _IS_ABOUT_TO_SEND: Final = exists().where(
     _STEP.kind != _text(CommandKind.GATE),
     _STEP.state + _text("") == _text("DISPATCHING"),
 )
-_LINE_NAMES: Final = ("tenant_", "server_", "place_", "created_", "id_", "principal_")
-_AHEAD: Final = {
-    order: CompiledQuery(
-        select(C.command_id, C.blockers)
-        .where(_UNFINISHED, _SAME_SERVER, _IS_EARLIER, goes_first, _NEEDS_NO_PERSON)
-        .order_by(*_PROPOSED.clauses)
-        .limit(literal_column("2")),
-        *_LINE_NAMES,
-    )
+_LINE_NAMES: Final = ("own_", "tenant_", "server_", "place_", "created_", "id_", "principal_")
+_IS_FAILING_CHECK: Final = and_(
+    _STEP.kind == _text(CommandKind.GATE),
+    _STEP.state + _text("") != _text(State.SUCCESS),
+)
+_PREVIEWED_AT: Final = (
+    select(func.min(_OWN_APPROVAL.requested_at_ms)).where(_OWN_APPROVAL.root_id == bindparam("own_")).scalar_subquery()
+)
+_IS_STALLED: Final = and_(
+    ~exists().where(_APPROVAL.root_id == C.command_id),
+    exists().where(_STEP.root_id == C.command_id, _IS_FAILING_CHECK, _STEP.last_attempt_at_ms >= _PREVIEWED_AT),
+)
+_EARLIER: Final = {
+    order: select(C.command_id, C.blockers, _IS_STALLED)
+    .where(_UNFINISHED, _SAME_SERVER, _IS_EARLIER, goes_first, _NEEDS_NO_PERSON)
+    .order_by(*_PROPOSED.clauses)
     for order, goes_first in (
         (WriteOrder.PER_AGENT, _SAME_AGENT),
         (WriteOrder.EXCLUSIVE, or_(_SAME_AGENT, _IS_ABOUT_TO_SEND)),
     )
 }
+_AHEAD: Final = {
+    order: CompiledQuery(query.limit(literal_column("2")), *_LINE_NAMES) for order, query in _EARLIER.items()
+}
+_ALL_AHEAD: Final = {order: CompiledQuery(query, *_LINE_NAMES) for order, query in _EARLIER.items()}
 _RIVALS: Final = CompiledQuery(
     select(C.command_id, C.principal).where(
         _UNFINISHED, _SAME_SERVER, _IS_OTHER, or_(_IS_EARLIER, C.lease_owner.is_not(None))
@@ -122,11 +138,15 @@ def line_lock(root: Command) -> str:
     return f"line:{root.object_kind}/{root.site}"
 
 
+def _line_values(root: Command) -> tuple[str | int, ...]:
+    return root.command_id, root.tenant, root.object_kind, root.site, *proposal_order(root), root.principal
+
+
 def _line_queries(conn: Connection, root: Command, order: WriteOrder) -> list[Statement]:
     server, proposed = (root.object_kind, root.site), proposal_order(root)
     return [
         _IN_FLIGHT.bound(conn, *server),
-        _AHEAD[order].bound(conn, root.tenant, *server, *proposed, root.principal),
+        _AHEAD[order].bound(conn, *_line_values(root)),
         _RIVALS.bound(conn, root.tenant, *server, root.command_id, *proposed),
     ]
 
@@ -134,6 +154,8 @@ def _line_queries(conn: Connection, root: Command, order: WriteOrder) -> list[St
 def read_line(conn: Connection, root: Command, order: WriteOrder) -> Line:
     """Find the calls that the command must wait for."""
     sending, earlier, rivals = fetch_each(conn, _line_queries(conn, root, order))
+    if any(is_stalled for _, _, is_stalled in earlier):
+        earlier = _without_stalled(conn, root, order)
     everyone = order is WriteOrder.EXCLUSIVE
     in_flight = [
         root_id
@@ -141,10 +163,54 @@ def read_line(conn: Connection, root: Command, order: WriteOrder) -> Line:
         if root_id != root.command_id and (everyone or (tenant, principal) == (root.tenant, root.principal))
     ]
     return Line(
-        ahead=tuple(dict.fromkeys([*(command_id for command_id, _ in earlier), *in_flight]))[:2],
+        ahead=tuple(dict.fromkeys([*(command_id for command_id, _, _ in earlier), *in_flight]))[:2],
         is_paused=bool(earlier) and Blocker.HELD in earlier[0][1].split(","),
         rivals=frozenset(command_id for command_id, principal in rivals if everyone or principal == root.principal),
     )
+
+
+def _without_stalled(conn: Connection, root: Command, order: WriteOrder) -> list[Any]:
+    """Return the calls ahead, less the stalled ones and those that wait for them, unless they share an object."""
+    own = _known_objects(root)
+    stalled_objects: set[str] = set()
+    ahead = []
+    for row in _ALL_AHEAD[order].rows(conn, *_line_values(root)):
+        command_id, _, is_stalled = row
+        earlier = registry.find(conn, command_id)
+        objects = _known_objects(earlier) if earlier and earlier.principal == root.principal else set()
+        is_set_aside = is_stalled or not objects.isdisjoint(stalled_objects)
+        if is_set_aside:
+            stalled_objects |= objects
+        if not is_set_aside or not objects.isdisjoint(own):
+            ahead.append(row)
+    return ahead
+
+
+def _known_objects(root: Command) -> set[str]:
+    return {each for each in objects_of(root) if not is_title_hash(each)}
+
+
+def overtaken_by(conn: Connection, root: Command) -> str | None:
+    """Return a later call of the same agent that has written to the server and may have changed the same object."""
+    later = select(C.command_id).where(
+        ROOTS,
+        C.tenant == root.tenant,
+        C.principal == root.principal,
+        C.object_kind == root.object_kind,
+        C.site == root.site,
+        C.created_at_ms >= root.created_at_ms,
+        exists().where(_ATTEMPT.root_id == C.command_id),
+    )
+    for command_id in conn.scalars(later.order_by(C.created_at_ms)).all():
+        other = registry.find(conn, command_id)
+        if other is not None and proposal_order(other) > proposal_order(root) and not _are_known_apart(root, other):
+            return other.command_id
+    return None
+
+
+def _are_known_apart(first: Command, second: Command) -> bool:
+    are_named = all(any(not is_title_hash(each) for each in stored_objects(root)) for root in (first, second))
+    return are_named and _known_objects(first).isdisjoint(_known_objects(second))
 
 
 def has_any_written(conn: Connection, root_ids: Collection[str]) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from execution.catalog import Catalog
 from execution.core._check_fields import OUTLOOK_FIELD
 from execution.core._groups import Outcome, outcome_of
+from execution.core._preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState, CommandKind
@@ -43,6 +44,8 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
     if view.error_code == _CHANGED:
         return replace(view, next_action="fix_input", revision_advice=_READ_AGAIN)
     said = f"{view.name} was refused with {view.error_code}, and nothing was changed."
+    if view.error_code == TOO_LARGE:
+        said = f"{view.name} was refused, and nothing was changed. {TOO_LARGE_MESSAGE}"
     return replace(view, say_to_user=said, next_action="fix_input", revision_advice=_CORRECT)
 
 

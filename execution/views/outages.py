@@ -16,10 +16,14 @@ from execution.views.causes import explain_transport_error
 
 TELL_USER_AFTER_S: Final = 300.0
 _AUTOMATIC: Final = "Remit retries automatically."
+_MAY_BE_TOO_LARGE: Final = (
+    f"{_AUTOMATIC} If other calls work, this one may be too large to preview. Withdraw it and split it."
+)
 _SIGN_IN_NEEDED: Final = "sign_in_not_configured"
 _SCOPE_NEEDED: Final = "scope_not_configured"
 _NOT_STARTING: Final = ("connect_server_exited", "connect_folder_missing", "connect_program_missing")
 _SLOW_JOURNAL: Final = "journal_slow"
+_SLOW_CHECK: Final = "check_deadline"
 
 
 def waiting_for_system(saga: SagaState, definition: SagaDefinition[Any] | None) -> WaitingFor | None:
@@ -48,7 +52,7 @@ def with_outage_advice(view: CommandView) -> CommandView:
     if waiting is None or (waiting.system is None and waiting.next_try_ms is None):
         return view
     lasted_s = ((waiting.next_try_ms or waiting.since_ms) - waiting.since_ms) / 1000
-    tell = lasted_s > TELL_USER_AFTER_S or waiting.advice not in (_AUTOMATIC, "")
+    tell = lasted_s > TELL_USER_AFTER_S or waiting.advice not in (_AUTOMATIC, _MAY_BE_TOO_LARGE, "")
     poll_s = max(view.next_poll_after_s, round(backoff_s(lasted_s, 0.0)))
     return replace(view, next_action="tell_user" if tell else view.next_action, next_poll_after_s=poll_s)
 
@@ -76,6 +80,8 @@ def describe_outage(code: str | None) -> str:
     """Return what is wrong with the system, as it follows "is"."""
     if code == _SLOW_JOURNAL:
         return "too slow"
+    if code == _SLOW_CHECK:
+        return f"not responding in time ({code})"
     if code == IN_PROGRESS:
         return "still processing the first request"
     if code == _SIGN_IN_NEEDED:
@@ -95,6 +101,8 @@ def outage_advice(code: str | None) -> str:
     """Return what, if anything, an operator has to do."""
     if code == _SLOW_JOURNAL:
         return f"{_AUTOMATIC} If this continues, an operator should check the load on Remit's database and workers."
+    if code == _SLOW_CHECK:
+        return _MAY_BE_TOO_LARGE
     if code == _SIGN_IN_NEEDED:
         return "Remit continues once an operator runs `remit sign-in` for that server."
     if code == _SCOPE_NEEDED:

@@ -1,9 +1,10 @@
 """A connector for named numbers in a SQLite file. A file named after a fault in the same folder causes it once.
 
-The faults `unclear` and `down` last until their files are removed.
+The faults `unclear`, `down`, `frozen`, `slow-NAME` and `locked-NAME` last until their files are removed.
 """
 
 import sqlite3
+import time
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -44,6 +45,11 @@ def has_fault(call, name):
     return found
 
 
+def wait_while(folder, *faults):
+    while any((folder / fault).exists() for fault in faults):
+        time.sleep(0.02)
+
+
 def read(call):
     if call.args.name == "secret":
         raise remit.Rejected("hidden", "The counter secret is hidden.")
@@ -73,7 +79,8 @@ def preview_of(call, name, new, expected=None):
 
 def preview(call):
     [(name, new)] = call.args.values.items()
-    if (call.client / "down").exists():
+    wait_while(call.client, "frozen", f"slow-{name}")
+    if (call.client / "down").exists() or (call.client / f"locked-{name}").exists():
         raise remit.Unavailable
     if new < 0:
         raise remit.Rejected("negative", f"{name} cannot be {new}.")
@@ -117,6 +124,7 @@ connector = remit.Connector(
     settings=Settings,
     connect=lambda settings: settings.folder,
     target=lambda settings: f"the counters in {settings.folder.name}",
+    check=lambda folder: wait_while(folder, "frozen"),
     tools=[
         remit.Read("set", read, summary="Read a counter.", arguments=Name),
         remit.Write(

@@ -1,6 +1,7 @@
 """A stdio MCP server that runs its calls at the same time: `gated_mcp.py FOLDER`.
 
-A call of `work` logs its start in FOLDER/log, waits while FOLDER/NAME exists, and logs its end.
+A call of `work` logs its start in FOLDER/log, waits while FOLDER/NAME exists, and logs its end. A call of `show`
+waits while FOLDER/show-NAME exists.
 """
 
 import json
@@ -11,13 +12,14 @@ from pathlib import Path
 
 folder, writing = Path(sys.argv[1]), threading.Lock()
 TOOL = {"name": "work", "description": "Works.", "inputSchema": {"type": "object", "properties": {"name": {}}}}
+SHOW = {**TOOL, "name": "show", "annotations": {"readOnlyHint": True}}
 RESULTS = {
     "initialize": {
         "protocolVersion": "2025-06-18",
         "capabilities": {"tools": {}},
         "serverInfo": {"name": "gated", "version": "1"},
     },
-    "tools/list": {"tools": [TOOL]},
+    "tools/list": {"tools": [TOOL, SHOW]},
     "tools/call": {"content": [{"type": "text", "text": "done"}]},
 }
 
@@ -28,7 +30,10 @@ def log(line):
 
 
 def respond(request):
-    if request["method"] == "tools/call":
+    if request["method"] == "tools/call" and request["params"]["name"] == "show":
+        while (folder / f"show-{request['params']['arguments']['name']}").exists():
+            time.sleep(0.02)
+    elif request["method"] == "tools/call":
         log(f"start {(name := request['params']['arguments']['name'])}")
         while (folder / name).exists():
             time.sleep(0.02)

@@ -17,6 +17,7 @@ from adapters._database.preview.overwritten_columns import overwrite_notes
 from adapters._database.preview.prediction import Effect, Mode, counted, predict
 from adapters._database.preview.reversibility import obstacles, suspected_deletions
 from adapters._database.preview.screening import screen
+from adapters._database.preview.time_limit import PREVIEW_S_MAX, TimeLimit
 from adapters._database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.review.labels import read_labels
@@ -97,6 +98,11 @@ def timeout_s(database: Database) -> float:
     return min(database.settings.write_timeout_s, TRANSACTION_S_MAX)
 
 
+def preview_timeout_s(database: Database) -> float:
+    """Return the time limit for reading the rows of a page."""
+    return min(timeout_s(database), PREVIEW_S_MAX)
+
+
 @contextmanager
 def numbered(index: int, count: int) -> Iterator[None]:
     """Say which statement a refusal is about."""
@@ -116,7 +122,8 @@ async def forecast(
     earlier = overlay.copy()
     effects = []
     found = []
-    async with database.reading(timeout_s(database)) as session:
+    limit = TimeLimit(preview_timeout_s(database)) if for_page else None
+    async with database.reading(limit.limit_s if limit else timeout_s(database)) as session:
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         checks = WriteChecks.of(database.settings.kind)(database, source)
         for index, requested in enumerate(statements):
@@ -124,7 +131,7 @@ async def forecast(
                 if database.settings.mask_credentials:
                     refuse_mask(requested.sql)
                 async with checks.explaining_errors():
-                    effect = await predict(source, await screen(source, requested.sql), requested.rows)
+                    effect = await predict(source, await screen(source, requested.sql), requested.rows, limit)
                 if database.settings.mask_credentials:
                     refuse_computed_mask(source.dialect, effect.changes)
                 await checks.require_allowed(effect)

@@ -12,9 +12,10 @@ from pydantic import BaseModel, ConfigDict, Field
 from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
-from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast
+from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
 from adapters._database.preview.masked_values import Unmasked, without_credentials
 from adapters._database.preview.prediction import Mode
+from adapters._database.preview.time_limit import explaining_timeout
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Overlay, RowChange
@@ -71,7 +72,8 @@ async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database]) -> tuple
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
     earlier = call.planned.get("written", Overlay())
     overlay = earlier.copy()
-    found = await forecast(call.client, call.args.statements, overlay, for_page=True)
+    with explaining_timeout(preview_timeout_s(call.client)):
+        found = await forecast(call.client, call.args.statements, overlay, for_page=True)
     call.planned["written"] = overlay
     return found, earlier
 

@@ -1,0 +1,10 @@
+"""The result of a preview that runs out of time on a system that is up. Unlike an outage, waiting does not end that."""
+
+from __future__ import annotations
+
+from typing import Final
+
+TOO_LARGE: Final = "too_large_to_preview"
+TOO_LARGE_MESSAGE: Final = (
+    "It is too large or too slow to preview within the time limit. Split it into smaller changes."
+)
