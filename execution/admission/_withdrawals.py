@@ -1,7 +1,8 @@
-"""Lets an agent withdraw its own proposal or plan before it is approved.
+"""Lets an agent withdraw its own proposal before it has begun, or stop its own plan between calls.
 
-An approval and a withdrawal both change the saga, so whichever commits second is stale and decides again. An approval
-is refused once the command has an ending, and a withdrawal once it has an approval.
+A fence and a withdrawal both change the saga, so whichever commits second is stale and decides again. Nothing is sent
+once the command has an ending, and a withdrawal is refused once something was sent. A stopped plan is rolled back as
+after a failed call, so the agent cannot keep a part of what was approved as a whole.
 """
 
 from __future__ import annotations

@@ -1,16 +1,18 @@
-"""Decides whether an agent may withdraw its proposal, and recognizes one that it has withdrawn."""
+"""Decides whether an agent may withdraw its proposal or stop its plan, and recognizes one that it has withdrawn."""
 
 from __future__ import annotations
 
+from itertools import dropwhile
 from typing import Final
 
-from execution.core._groups import is_group, link_of, progress_of
+from execution.core._groups import is_group, link_of, may_have_lost_calls, progress_of
 from execution.core.command import Command, SagaState
-from execution.core.states import ApprovalState, Phase
+from execution.core.states import ApprovalState, AttemptSettlement, Phase
 from execution.core.verdicts import PERSON
 
 ENDING: Final = "withdrawn"
 WITHDRAWN_BY_AGENT: Final = "withdrawn_by_agent"
+_WITHOUT_EFFECT: Final = (AttemptSettlement.UNSENT, AttemptSettlement.REFUSED)
 
 
 def is_withdrawn_by_agent(root: Command) -> bool:
@@ -29,20 +31,33 @@ def withdrawal_obstacle(saga: SagaState, agent: str) -> str | None:
     if not is_proposed_by(root, agent):
         return "Someone else proposed it, so only they or an operator can stop it."
     if link := link_of(root):
-        return f"It is a call of the approved plan {link.group_id}. Only an operator can stop that."
+        return f"It is a call of the plan {link.group_id}. Give that ID to stop the plan."
     if root.ending is not None:
         return "It is already being stopped."
-    if _is_approved_or_started(saga):
-        return "It has been approved, so only an operator can stop it. Undo it when it is done."
+    if is_group(root):
+        is_unclear = was_approved(saga) and may_have_lost_calls(saga)
+        return "The journal was restored from a backup, so only an operator can stop it." if is_unclear else None
+    if _has_begun(saga):
+        return "It has been sent, so it is too late to withdraw it. Wait for its result."
     return None
 
 
-def _is_approved_or_started(saga: SagaState) -> bool:
-    """Work may have begun under an approval that has since expired or been withdrawn."""
-    if saga.root.phase is not Phase.PRE_PIVOT:
-        return True
+def was_approved(saga: SagaState) -> bool:
+    """Whether the command has had an approval, even one that has since expired or been withdrawn."""
     if any(each.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED) for each in saga.approvals):
         return True
-    if is_group(saga.root):
-        return bool(progress_of(saga).calls)
-    return bool(saga.attempts) and any(each.decided_by for each in saga.approvals[:-1])
+    if is_group(saga.root) and progress_of(saga).calls:
+        return True
+    return any(each.decided_by for each in saga.approvals)
+
+
+def _has_begun(saga: SagaState) -> bool:
+    """Whether a step that needs the approval may have had an effect. Steps before the approval only prepare."""
+    if saga.root.phase is not Phase.PRE_PIVOT:
+        return True
+    if not was_approved(saga):
+        return False
+    gate_id = saga.approvals[0].command_id
+    approved_steps = dropwhile(lambda row: row.command_id != gate_id, saga.members)
+    attempts = (attempt for row in approved_steps for attempt in saga.attempts_of(row.command_id))
+    return any(attempt.settlement not in _WITHOUT_EFFECT for attempt in attempts)

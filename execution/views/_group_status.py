@@ -9,8 +9,16 @@ from itertools import groupby
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._groups import PARTLY_DONE, is_awaiting_restore_review, may_have_lost_calls, progress_of
+from execution.core._agent_withdrawal import WITHDRAWN_BY_AGENT
+from execution.core._groups import (
+    PARTLY_DONE,
+    Reversibility,
+    is_awaiting_restore_review,
+    may_have_lost_calls,
+    progress_of,
+)
 from execution.core._media import split_media
+from execution.core._preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, Blocker, RejectionReason, State
@@ -38,10 +46,12 @@ _CAUSES: Final = {
     "reference_invalid": "The value from the earlier result is not valid for this tool.",
     "plan_damaged": "Its stored document is missing or was altered.",
     "not_undoable": "It cannot be undone.",
+    TOO_LARGE: TOO_LARGE_MESSAGE,
     "tool_error": "The tool returned an error.",
 }
 _STOPPED_BY: Final = {
     "cancelled": "It was cancelled.",
+    WITHDRAWN_BY_AGENT: "The agent stopped it.",
     "revoked": "Its authorization was revoked.",
     "abandoned": "An operator abandoned it.",
     "rejected": "An approver rejected it.",
@@ -60,8 +70,9 @@ _CORRECT: Final = (
 )
 _CONTINUE: Final = (
     "Check the current state. Then propose a plan of only the calls that are still needed. A call that was sent needs "
-    "`repeat_of` to run again. If the calls that ran can be undone, this command_id undoes them."
+    "`repeat_of` to run again."
 )
+_UNDO_THE_REST: Final = " If the calls that ran can be undone, this command_id undoes them."
 
 
 def with_group_status(
@@ -193,6 +204,8 @@ def _while_running(view: CommandView, group: GroupView, current: CommandView | N
     call = next(each for each in group.calls if current.command_id in (each.command_id, each.undo_command_id))
     subject = f"{'the undo of ' * bool(call.undo_command_id)}call {call.position} ({current.command_id})"
     about_call = re.sub(re.escape(current.name), "it", current.say_to_user, flags=re.IGNORECASE)
+    if current.state == Blocker.AWAITING_APPROVAL and current.approval.why_manual:
+        about_call += f" {current.approval.why_manual}"
     return replace(
         view,
         group=replace(group, paused_at=current.command_id),
@@ -248,7 +261,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         "An operator must review it: `remit review ls`." if view.reviews else "",
     ]
     is_correctable = bool(problems) and not stopped
-    advice = _CONTINUE if is_partial else _CORRECT if is_correctable else None
+    advice = _advice_after_partial_run(group) if is_partial else _CORRECT if is_correctable else None
     if is_correctable and not is_partial and any(call.undoes for call in group.calls):
         advice = _advice_after_refused_undo(group)
     return replace(
@@ -259,6 +272,13 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         next_action="tell_user" if is_partial else "fix_input" if is_correctable else "stop",
         revision_advice=advice,
     )
+
+
+def _advice_after_partial_run(group: GroupView) -> str:
+    ran = [call for call in group.calls if call.state in (CallState.DONE, CallState.UNDO_FAILED)]
+    if ran and all(call.undo == Reversibility.FINAL for call in ran):
+        return f"{_CONTINUE} The calls that ran cannot be undone."
+    return _CONTINUE + _UNDO_THE_REST
 
 
 def _advice_after_refused_undo(group: GroupView) -> str:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.core._agent_withdrawal import is_withdrawn_by_agent
+from execution.core._agent_withdrawal import is_withdrawn_by_agent, was_approved
+from execution.core._groups import is_group, may_have_lost_calls, progress_of
 from execution.core.command import SagaState
 from execution.proposal import CommandView
 
@@ -13,7 +14,10 @@ def with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
     """Say that the command will not run. The usual message stays if removing its preparation needs a person."""
     if not is_withdrawn_by_agent(saga.root) or view.reviews:
         return view
-    said = f"{view.name} was withdrawn by the agent before it was approved, and will not run."
+    if is_group(saga.root) and (progress_of(saga).calls or may_have_lost_calls(saga)):
+        return view  # its status says what became of each call
+    moment = "it began" if was_approved(saga) else "it was approved"
+    said = f"{view.name} was withdrawn by the agent before {moment}, and will not run."
     if not saga.attempts:
         return replace(view, say_to_user=f"{said} Nothing was changed.", next_action="stop", problems=())
     return replace(view, say_to_user=said, problems=())

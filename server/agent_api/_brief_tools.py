@@ -19,7 +19,7 @@ _PLAN: Final = (
     "propose_* tool and its inner `arguments`. `use` copies from an earlier call's result (from 1) by JSON pointer."
 )
 _UNDO: Final = (
-    "Undo an earlier command or plan after approval, or withdraw an unapproved one. Prefer this to writing old values "
+    "Undo an earlier command or plan after approval, or withdraw an unfinished one. Prefer this to writing old values "
     f"back. {QUERY.name} finds the ID."
 )
 _STATUS: Final = "Get a command's status, or list commands. until=done waits through the approval; count up `attempt`."

@@ -41,7 +41,7 @@ class PlanCall:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UndoCall:
-    """A request to reverse a command, or to withdraw it if it has not been approved."""
+    """A request to reverse a command, or to withdraw it if it has not begun."""
 
     command_id: str
     wait_s: int

@@ -1,6 +1,6 @@
 """The tool `propose_undo`. An agent may undo a command that it can see, if its token would allow that command now.
 
-Its own proposal that has not been approved is withdrawn instead.
+Its own proposal that has not begun is withdrawn instead, and its own running plan is stopped.
 """
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ NAME: Final = "propose_undo"
 _DESCRIPTION: Final = """\
 Undo, revert or put back an earlier change, also one from another conversation. Remit restores the values that it \
 saved, after the user approves, and refuses if someone has changed the object since. Prefer this to writing old values \
-back yourself. If your proposal or plan still waits for approval, this withdraws it at once.
+back yourself. If your proposal has not begun, this withdraws it at once. It also stops your running plan, which \
+is then rolled back where possible.
 To find the command_id, call query_command_status with no arguments, or with {"search": "a file or name"}. Give a \
 plan's ID to undo all its calls with one approval. Undo later changes to the same object first."""
 _SCHEMA: Final[Mapping[str, Any]] = {
@@ -79,21 +80,40 @@ def _parse_call(given: Mapping[str, Any]) -> UndoCall:
 
 @dataclass(frozen=True, slots=True)
 class Withdrawn:
-    """The command was the agent's unapproved proposal, so there is nothing to undo. In a dry run, it still waits."""
+    """The command was the agent's unfinished proposal or plan, and is being stopped. In a dry run, it goes on."""
 
     command_id: str
 
 
 def withdrawal_preview(view: CommandView) -> Preview:
     """Describe a withdrawal that a dry run did not make."""
+    outcome = "The proposal has not begun, so it would be withdrawn at once."
+    if _has_started_calls(view):
+        outcome = "The plan would start no further call, and the calls that ran would be undone where possible."
     return Preview(
         accepted=False,
-        say_to_user="This is only a preview. The proposal has not been approved, so it would be withdrawn at once.",
+        say_to_user=f"This is only a preview. {outcome}",
         command_id=view.command_id,
         target=f"{view.site}: {view.object_id}, version {view.object_version}",
         approval=Approval(required=False, state="NOT_REQUESTED"),
         steps=[],
     )
+
+
+def withdrawal_note(view: CommandView) -> str | None:
+    """Tell the agent what its withdrawal has achieved, which the state alone does not show."""
+    if view.ending == "completed":
+        return "It was too late to stop the plan: its last call had been sent."
+    if not _has_started_calls(view):
+        worked = "The withdrawal worked. `state` and `error_code` only mean that the proposal will not run."
+        return worked if view.done else None
+    if view.done:
+        return "The plan is stopped. `calls` says which calls were undone, which stay and which did not run."
+    return "The plan starts no further call, but one that was sent still finishes. Query this command for the result."
+
+
+def _has_started_calls(view: CommandView) -> bool:
+    return view.group is not None and any(call.command_id for call in view.group.calls)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +126,7 @@ class UndoAuthorizer:
     withdrawals: Withdrawals
 
     async def withdraw_or_authorize(self, request: UndoCall, caller: Caller) -> Withdrawn | AuthorizedProposal:
-        """Withdraw the command if it is unapproved, and otherwise return its undo. Raises GatewayRefused."""
+        """Withdraw the command if it is unfinished, and otherwise return its undo. Raises GatewayRefused."""
         gateway = self.gateway
         capability = await gateway.identify_caller(caller, NAME, "")
         view = await gateway.statuses.view(request.command_id)

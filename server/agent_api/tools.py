@@ -38,7 +38,7 @@ from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api._server_instructions import instructions_left_out, joined_instructions
 from server.agent_api._site_queries import SiteQueries
-from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_preview
+from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_note, withdrawal_preview
 from server.agent_api._waiting import ContinueAsTask, DeliveredLinks, is_before_approval, next_wait_advice
 from server.agent_api._wrapped import (
     WRAPPED_TOO,
@@ -354,8 +354,8 @@ class GatewayTools:
             return withdrawal_preview(view)
         view = await self._wait_for_command(view, mark, self._clock.awake_s() + request.wait_s, lambda each: each.done)
         answer = await self._finalize_result(status_result(view), view, call, is_own=True)
-        note = "The withdrawal worked. `state` and `error_code` only mean that the proposal will not run."
-        return answer.model_copy(update={"note": note}) if view.done else answer
+        note = withdrawal_note(view)
+        return answer.model_copy(update={"note": note}) if note else answer
 
     async def _propose(
         self, admitted: AuthorizedProposal, wait_s: int, call: IncomingToolCall, duplicate: Duplicate | None

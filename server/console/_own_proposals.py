@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from execution.core._agent_withdrawal import withdrawal_obstacle
+from execution.core._agent_withdrawal import was_approved, withdrawal_obstacle
+from execution.core._groups import is_group, progress_of
 from execution.core._person import responsible_person
 from execution.core.command import Command, SagaState
+from execution.core.states import Blocker
 from server.admin.approvals import explain_refusals
 from server.admin.lookup import saga_of
 from server.admin.signing import OPERATOR
@@ -28,6 +30,9 @@ def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | Non
         return "It has already ended."
     if root.capability_id == OPERATOR + visit.operator and not any(each.given for each in saga.approvals):
         return None  # an undo or repeat that they asked for themselves
+    is_waiting = Blocker.AWAITING_APPROVAL in root.blocked_by and not (is_group(root) and progress_of(saga).calls)
+    if was_approved(saga) and not is_waiting:
+        return "It has been approved. Your agent can withdraw it until it begins, and an operator can cancel it."
     return withdrawal_obstacle(saga, root.principal)
 
 

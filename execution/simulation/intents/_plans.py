@@ -11,6 +11,7 @@ from typing import Final
 
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
+from execution.admission._withdrawals import Withdrawals
 from execution.admission.intake import Intake
 from execution.api._undo import with_undo
 from execution.api._undo_requests import undo_request
@@ -52,6 +53,7 @@ class PlanSchedule(WatchedSchedule):
         server = ToolServer(grant=entry.grant, systems=(), intents=(entry,), reads=(), tools={}, ports=Clients)
         self._catalog = Catalog([], [server])
         self._event = self._rng.choice(_EVENTS)
+        self._is_stopped_by_agent = seed % 2 == 1
         self._stop = ""
         """The freeze or revocation that is in force."""
         self._is_restored = False
@@ -117,6 +119,9 @@ class PlanSchedule(WatchedSchedule):
                 self._edit_file()
             case "freeze" | "revoke":
                 await self._restrict(store, _FREEZE if self._event == "freeze" else _REVOCATION)
+            case "cancel" if self._is_stopped_by_agent:
+                with suppress(IntakeRefused):
+                    await Withdrawals(store, self._clock).withdraw(plan_id, _AGENT.principal)
             case "cancel":
                 with suppress(OperationRefused):
                     await Operations(store, self._clock).cancel(plan_id, operator=_OPERATOR, reason=_SIM)

@@ -1,4 +1,4 @@
-"""An agent withdraws its own proposal or plan before it is approved."""
+"""An agent withdraws its own proposal before it has begun, or stops its own plan between calls."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from execution.admission._withdrawals import Withdrawals
 from execution.proposal import IntakeRefused
 from server.app import open_installation
 from server.configuration.loader import load_config
-from tests.integration.plans.conftest import items, planning
+from tests.integration.plans.conftest import call, items, planning
 
 pytestmark = pytest.mark.slow
 
@@ -58,28 +58,62 @@ async def test_another_agent_cannot_withdraw_it(shelf):
         assert (await agent.settled(waiting))["state"] == "SUCCESS"
 
 
-async def test_an_approval_that_commits_during_the_withdrawal_wins(shelf):
+async def test_a_write_that_begins_during_the_withdrawal_wins(shelf):
     async with planning(shelf.desk) as agent, open_installation(load_config(shelf.desk.home)) as at:
         waiting = await propose_item(agent, "a")
         held = shelf.fault("hold-add-a")
 
-        class ApprovingFirst:
+        class WritingFirst:
             read = at.store.read
 
             async def commit(self, unit):
                 await shelf.desk.approve(waiting)
+                await shelf.until(shelf.effects)
                 await at.store.commit(unit)
 
         owner = (await at.status.view(waiting["command_id"])).principal
         with pytest.raises(IntakeRefused, match="not_undoable_yet"):
-            await Withdrawals(ApprovingFirst(), at.clock).withdraw(waiting["command_id"], owner)
+            await Withdrawals(WritingFirst(), at.clock).withdraw(waiting["command_id"], owner)
         held.unlink()
         assert (await agent.ended(waiting))["state"] == "SUCCESS"
     assert shelf.effects() == ["add a"]
 
 
-async def test_a_running_plan_is_not_withdrawn_even_after_its_approval_was(shelf):
-    async with planning(shelf.desk) as agent, shelf.holding(agent, *items("ab"), at="a") as running:
-        assert (await withdraw(agent, running))["code"] == "not_undoable_yet"
-        await shelf.operator("unapprove", running["command_id"], "--reason", "Wait")
-        assert (await withdraw(agent, running))["code"] == "not_undoable_yet"
+async def stop(agent, status, **options):
+    return await agent.send("propose_undo", {"command_id": status["command_id"], "wait_seconds": 0, **options})
+
+
+async def test_a_stopped_plan_finishes_its_running_call_and_is_rolled_back(shelf):
+    async with planning(shelf.desk) as agent, open_installation(load_config(shelf.desk.home)) as at:
+        async with shelf.holding(agent, *items("abc"), at="b") as running:
+            with pytest.raises(IntakeRefused, match="not_undoable_yet"):
+                await Withdrawals(at.store, at.clock).withdraw(running["command_id"], "agent:other")
+            stopping = await stop(agent, running)
+            assert (stopping["done"], stopping["calls"]) == (False, {"DONE": "1", "RUNNING": "2", "NOT_RUN": "3"})
+            assert "still finishes" in stopping["note"]
+        ended = await agent.ended(running)
+        assert (ended["error_code"], ended["calls"]) == ("withdrawn_by_agent", {"UNDONE": "1-2", "NOT_RUN": "3"})
+        assert "The agent stopped it. Calls 1-2 were undone. Call 3 did not run." in ended["say_to_user"]
+        assert (await stop(agent, running))["calls"] == ended["calls"]
+    assert shelf.effects() == ["add a", "add b", "remove b", "remove a"]
+
+
+async def test_a_plan_whose_last_call_was_sent_completes(shelf):
+    async with planning(shelf.desk) as agent:
+        async with shelf.holding(agent, *items("ab"), at="b") as running:
+            await stop(agent, running)
+        ended = await agent.ended(running)
+        assert (ended["state"], ended["calls"], "error_code" in ended) == ("SUCCESS", {"DONE": "1-2"}, False)
+    assert shelf.effects() == ["add a", "add b"]
+
+
+async def test_a_plan_that_asks_again_says_why_and_can_be_stopped_after_its_point_of_no_return(shelf):
+    async with planning(shelf.desk) as agent:
+        async with shelf.holding(agent, call("mail", name="m"), *items("abc"), at="a") as running:
+            await shelf.operator("unapprove", running["command_id"], "--reason", "Wait")
+        paused = await agent.ended(running, or_state="AWAITING_APPROVAL")
+        assert "does not cover this call: the plan's approval was withdrawn" in paused["say_to_user"]
+        ended = await withdraw(agent, running)
+        assert (ended["state"], ended["calls"]) == ("PARTLY_DONE", {"DONE": "1-2", "NOT_RUN": "3-4"})
+        assert "The agent stopped it. Calls 1-2 ran and stay." in ended["say_to_user"]
+    assert shelf.effects() == ["send m", "add a"]

@@ -3,10 +3,12 @@
 import asyncio
 import json
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from execution.engine.performer import Performer
 from tests.integration.wrapped.selections import MANY, approve_together, frozen, key_file, until
 from tests.repo.tree import ROOT
 from tests.testbeds.third_party.servers import installed, memory_server
@@ -69,11 +71,50 @@ async def test_later_calls_wait_for_a_slow_one_and_an_unapproved_or_cancelled_ca
     assert gated.log() == [f"{event} {name}" for name in ("slow", "second", "third") for event in ("start", "end")]
 
 
+async def test_a_call_that_cannot_be_previewed_holds_up_only_calls_on_its_object(desk, gated, monkeypatch):
+    read = Performer.read
+    monkeypatch.setattr(Performer, "read", lambda self, work: read(replace(self, observe_deadline_s=1), work))
+    await desk.wrapped("gated", command=gated.command)
+    current = {"tool": "show", "arguments": {"name": "${args.name}"}, "value": "text", "proposed": "args.name"}
+    desk.edit("gated", "work", current=current | {"object": "${capture(args.name, '^(.)')}"})
+    (gated.folder / "show-a1").touch()
+    async with desk.serving(*MANY) as agent:
+        stalled = await agent.send("propose_gated_work", {"arguments": {"name": "a1"}, "wait_seconds": 0})
+        same, other = await propose(agent, "a2", "b1")
+        await desk.approve(same)
+        await desk.approve(other)
+        await reaches(agent, other, "SUCCESS")
+        assert stalled["command_id"] in (await reaches(agent, same, "AWAITING_TURN"))["waiting_for"]["what"]
+        assert "too large to preview" in (await status_of(agent, stalled))["say_to_user"]
+        assert gated.log() == ["start b1", "end b1"]
+
+        (gated.folder / "show-a1").unlink()
+        await reaches(agent, stalled, "AWAITING_APPROVAL")
+
+
+async def test_an_approved_call_is_withdrawn_while_it_waits_for_its_turn_but_not_once_it_is_sent(desk, gated):
+    await desk.wrapped("gated", command=gated.command)
+    (gated.folder / "slow").touch()
+    async with desk.serving(*MANY) as agent:
+        slow, withdrawn, last = await propose(agent, "slow", "withdrawn", "last")
+        for each in (slow, withdrawn, last):
+            await desk.approve(each)
+        await until(gated.log)
+        await reaches(agent, withdrawn, "AWAITING_TURN")
+        status = await agent.send("propose_undo", {"command_id": withdrawn["command_id"], "wait_seconds": 20})
+        assert (status["error_code"], "before it began" in status["say_to_user"]) == ("withdrawn_by_agent", True)
+        assert (await agent.send("propose_undo", {"command_id": slow["command_id"]}))["code"] == "not_undoable_yet"
+        (gated.folder / "slow").unlink()
+        await reaches(agent, last, "SUCCESS")
+    assert gated.log() == ["start slow", "end slow", "start last", "end last"]
+
+
 async def test_the_operator_can_allow_parallel_writes_without_outdating_waiting_calls(desk, gated):
     await desk.wrapped("gated", command=gated.command)
     (gated.folder / "slow").touch()
     async with desk.serving(*MANY) as agent:
         slow, fast = await propose(agent, "slow", "fast")
+    versions = set(desk.home.glob("intent-versions/gated/*.toml"))
     file = desk.home / "intents/gated.toml"
     file.write_text("parallel_writes = true\n" + file.read_text())
     async with desk.serving(*MANY) as agent:
@@ -83,7 +124,7 @@ async def test_the_operator_can_allow_parallel_writes_without_outdating_waiting_
         assert "end slow" not in gated.log()
         (gated.folder / "slow").unlink()
         assert (await agent.settled(slow))["state"] == "SUCCESS"
-    assert len(list(desk.home.glob("intent-versions/gated/*.toml"))) == 1
+    assert set(desk.home.glob("intent-versions/gated/*.toml")) == versions != set()
 
 
 @pytest.mark.services
