@@ -1,9 +1,12 @@
 """A value that only the write can tell stays unknown, however a later statement reads it."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
+from adapters._database.preview.forecast import forecast
+from adapters._database.rows.changes import Overlay
 from tests.database.conftest import on_all_databases
 from tests.database.writing import Writer
 
@@ -105,3 +108,15 @@ async def test_a_column_that_a_trigger_has_updated_in_another_table_is_unknown_t
     done = await writer.run("DELETE FROM audit", "INSERT INTO audit SELECT 2, role FROM member WHERE id = 2")
     assert done.changes[-1].after["state"].startswith(UNKNOWN)
     assert db.sql("SELECT * FROM audit") == [(2, "audited")]
+
+
+@pytest.mark.services
+async def test_an_approval_of_the_value_that_an_earlier_release_predicted_still_holds(pg):
+    writer = Writer(pg, MEMBERS)
+    proposed = await writer.propose(
+        PROMOTE, "INSERT INTO audit SELECT 1, to_json(m) ->> 'role' FROM member m WHERE id = 1"
+    )
+    former = await forecast(writer.client, proposed.call.args.statements, Overlay(follows_indirect_reads=False))
+    assert proposed.preview.former_state == former.state != proposed.preview.state
+    await proposed.operation.apply(replace(proposed.approve(), approved=former.state))
+    assert pg.sql("SELECT state FROM audit") == [("admin",)]

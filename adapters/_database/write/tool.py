@@ -13,6 +13,7 @@ from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
+from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked, without_credentials
 from adapters._database.preview.prediction import Mode
 from adapters._database.preview.time_limit import explaining_timeout
@@ -84,6 +85,8 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
         with_findings = await learned.with_findings(session, found)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
     shown = replace(await describe(call.client, with_findings, earlier), state=found.state)
+    if former := await former_forecast(call.client, call.args.statements, earlier, call.planned["written"]):
+        shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
         return shown
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
@@ -111,7 +114,7 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
     """The approval holds only a digest, so the rows are predicted again and the write is compared with those."""
     found: Forecast | Rejected
     try:
-        found = await forecast(call.client, call.args.statements, Overlay())
+        found = await _forecast_for_write(call)
     except Rejected as error:
         found = error
     try:
@@ -129,6 +132,14 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
         )
         raise Rejected("not_undoable", message) from None
     raise Rejected(markers.ALREADY_UNDONE, markers.UNDONE_MESSAGE)
+
+
+async def _forecast_for_write(call: Call[SqlWrite, Database]) -> Forecast:
+    """Return today's forecast, or the former one if that is what was approved."""
+    overlay = Overlay()
+    found = await forecast(call.client, call.args.statements, overlay)
+    former = await former_forecast(call.client, call.args.statements, Overlay(), overlay)
+    return former if former and former.state == call.approved else found
 
 
 def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected, lost: Record | None) -> Forecast:
