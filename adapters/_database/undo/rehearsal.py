@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from adapters._database.markers import Marker
 from adapters._database.preview.prediction import counted
+from adapters._database.preview.undo_triggers import undo_triggers
+from adapters._database.rows.catalog import Trigger
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
@@ -35,31 +37,56 @@ async def require_undoable(
     listed: Sequence[RowChange],
     unlisted: Counts,
     effects: Sequence[TableEffect],
+    named: Collection[Trigger],
 ) -> None:
     """If triggers have deleted rows or added some that block the undo, run the undo and roll it back.
 
-    Raises NotUndoable if it fails, or if deleted rows are still missing after it.
+    Raises NotUndoable if it fails, if deleted rows are still missing after it, or if it would fire a trigger that is
+    not among those `named` on the page or that a rollback may not take back. A timeout proves nothing, and is raised.
     """
     if not (_losses(effects) or document.get("blocked_by")):
         return
     session = observer.writer.session
     catalog = observer.writer.catalog
+    finding = _losses(effects) or "triggers added rows that would block the undo"
     try:
         async with rolled_back(session):
             source = RowSource(session, catalog, sees_hidden=True)
             reversal = await plan_reversal(source, await saved_rows.load(source, document), Attribution(marker))
+            if reason := await _reason_not_to_try(source, reversal.changes, named):
+                raise NotUndoable(_untested(effects, reason))
             await restore(RowSource(session, catalog, sees_hidden=True), reversal.steps)
             remaining = await observer.side_effects([*listed, *reversal.own_changes], unlisted)
-    except Rejected:
-        raise NotUndoable(_losses(effects) or "triggers added rows that would block the undo") from None
+    except Rejected as error:
+        if error.code == "timeout":
+            raise Rejected("timeout", "Testing the undo ran out of time, so the change was rolled back.") from None
+        raise NotUndoable(finding) from None
     if finding := _losses(remaining):
         raise NotUndoable(finding)
 
 
+async def _reason_not_to_try(source: RowSource, changes: Sequence[RowChange], named: Collection[Trigger]) -> str:
+    fired = await undo_triggers(source, changes)
+    for trigger, table in fired.triggers.items():
+        if trigger not in named:
+            return f"it would fire the {trigger.kind} {trigger.name} on {table.label}, which the page did not name"
+    return fired.hazard
+
+
+def _untested(effects: Sequence[TableEffect], reason: str) -> str:
+    measured = _deletions(effects) or "triggers added rows that may block the undo"
+    return f"{measured}, and Remit could not test the undo, because {reason}"
+
+
 def _losses(effects: Sequence[TableEffect]) -> str:
+    deletions = _deletions(effects)
+    return f"{deletions}, which an undo would not bring back" if deletions else ""
+
+
+def _deletions(effects: Sequence[TableEffect]) -> str:
     parts = [
         f"{'all rows' if each.is_truncated else counted(each.lost_rows)} from {each.table.label}"
         for each in effects
         if each.lost_rows
     ]
-    return f"triggers deleted {joined(parts)}, which an undo would not bring back" if parts else ""
+    return f"triggers deleted {joined(parts)}" if parts else ""

@@ -84,13 +84,16 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     async with call.client.reading_markers() as session:
         with_findings = await learned.with_findings(session, found)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
-    shown = replace(await describe(call.client, with_findings, earlier), state=found.state)
+    shown = replace(
+        await describe(call.client, with_findings, earlier), state=found.signed_state, former_state=found.state
+    )
     if former := await former_forecast(call.client, call.args.statements, earlier, call.planned["written"]):
         shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
         return shown
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
-    return replace(shown, state=shown.state + lost.state_suffix, warning=warning)
+    suffix = lost.state_suffix
+    return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix, warning=warning)
 
 
 async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
@@ -146,7 +149,8 @@ def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected
     """Return the forecast if it is the approved one. The marker of a lost command must have been shown too."""
     if isinstance(found, Rejected):
         raise found if found.code == "timeout" else Rejected(CHANGED, found.message)
-    if found.state + (lost.state_suffix if lost else "") != call.approved:
+    suffix = lost.state_suffix if lost else ""
+    if call.approved not in (found.signed_state + suffix, found.state + suffix):
         raise Rejected(CHANGED, "The rows were changed after the approval. Nothing was written.")
     return found
 
@@ -162,7 +166,8 @@ async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast
     document: dict[str, Any] = {}
     if found.is_reversible and call.is_undoable:
         document = await saved_rows.save(source, steps) | {"side_effects": encode(effects)}
-        await require_undoable(observer, marker, document, listed, unlisted, effects)
+        named = found.triggers | found.undo.triggers
+        await require_undoable(observer, marker, document, listed, unlisted, effects, named)
     document |= {"output": _output(found, steps), "sets": repeats.digest(found)}
     document["data"] = new_keys.result_data(found, listed)
     if effects:
