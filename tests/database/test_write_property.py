@@ -307,6 +307,14 @@ async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_the
     assert outcomes["undone"]
 
 
+@on_all_databases
+async def test_a_key_that_one_call_gives_to_two_rows_is_refused_before_the_approval(db):
+    writer = Writer(db, "CREATE TABLE t (id integer PRIMARY KEY); INSERT INTO t VALUES (1)")
+    insert = "INSERT INTO t VALUES (2)"
+    for texts in ([insert, insert], [(f"{insert}, (2)", 2)], [insert, "UPDATE t SET id = 2 WHERE id = 1"]):
+        assert (await writer.refused(writer.propose(*texts))).code == "constraint_violated"
+
+
 def time_statements(db):
     """Return a strategy for a condition and a statement that has it. Its times avoid the hour that has two instants."""
     times = st.sampled_from([f"'{db.zone.local(each)}'" for each in db.zone.instants[2:]] + ["'2025-07-01'"])

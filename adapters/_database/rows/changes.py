@@ -195,7 +195,8 @@ class Overlay:
                 if change.after is not None:
                     row = {**change.after, **stale[change.action, change.written]}
                     new_id = pick(row, key)
-                    rows[new_id if new_id and None not in new_id else (object(),)] = row
+                    is_duplicate = new_id in rows and not self.is_disturbed(table)  # both stay, to be refused
+                    rows[new_id if new_id and None not in new_id and not is_duplicate else (object(),)] = row
 
 
 def _maintained(table: Table, action: Action, written: Sequence[str]) -> dict[str, Unknown]:
