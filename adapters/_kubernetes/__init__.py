@@ -12,7 +12,6 @@ from adapters._kubernetes._previews import Facts
 from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch, is_still_deleted
 from adapters._kubernetes._refusals import CHANGED_SINCE
 from adapters._kubernetes._undo import draft_undo
-from adapters._kubernetes.deletion import Deletion
 from adapters._kubernetes.ownership_check import find_conflicts
 from adapters._kubernetes.readiness import read_readiness
 from adapters._kubernetes.settings import Settings, target
@@ -82,7 +81,7 @@ connector: Final = Connector(
             title=_titles.delete_title,
             is_idempotent=True,
             still_shows=is_still_deleted,
-            **Deletion(draft_delete).functions(),
+            **Operation(draft_delete).functions(),
             **_EVERY_WRITE,
         ),
     ),

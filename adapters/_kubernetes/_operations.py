@@ -19,18 +19,21 @@ from adapters._kubernetes._outcomes import has_landed, result_of
 from adapters._kubernetes._previews import preview_of
 from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes._refusals import refusal
+from adapters._kubernetes.budgets import BREAKS_BUDGET, within_budgets
 from adapters._kubernetes.client import OutcomeUnknown
 from adapters._kubernetes.dropped_fields import report_dropped
 from adapters._kubernetes.handover import Handover, handover_of, saved_handover, settled
 from adapters._kubernetes.handover_requests import as_single_request, hand_over
 from adapters._kubernetes.managed_fields import entries_of
 from adapters._kubernetes.omitted_fields import staying_fields
+from adapters._kubernetes.replacements import vacancy_of
 from adapters._kubernetes.startups import startup_of
 from adapters._kubernetes.undo_scope import as_saved, saved_scope, with_scope
 from remit import Incomplete, Preview, Rejected, Result, Unavailable
 
 POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
+EVICTION_PAUSE_S: Final = 1.0
 DEFINITION_WAIT_S: Final = 15.0
 _NOT_HANDED_OVER: Final = (
     "Remit still owns the fields that it set, so another tool's next deployment may fail. "
@@ -61,6 +64,8 @@ class Operation:
         preview = await preview_of(call, draft, dependents)
         record(call, replace(draft, after=settled(draft)))
         former_state = preview.state | {"object": draft.former_state}
+        if draft.deletes_pod and former_state == preview.state:
+            former_state |= {BREAKS_BUDGET: True}  # an approval despite a broken budget holds once it has recovered
         return replace(preview, startup=startup_of(call, draft), former_state=former_state)
 
     async def save(self, call: KubeCall) -> Object:
@@ -73,6 +78,8 @@ class Operation:
             saved["identity"] = identity(draft.before)
         if handover := handover_of(draft):
             saved["handover"] = asdict(handover)
+        if draft.before is not None and draft.deletes_pod:
+            saved["vacancy"] = await vacancy_of(call.client, draft.address, draft.before)
         if is_too_large_to_save(draft):
             return saved
         return saved | {"before": draft.old, "after": draft.new, "owners": entries_of(draft.before)}
@@ -101,6 +108,7 @@ class Operation:
     async def _send(self, call: KubeCall) -> Result:
         for _ in range(TRIES_MAX):
             draft = as_saved(call, await self._approved_draft(call))
+            draft = await within_budgets(call, draft)
             address = draft.address
             if draft.changes_nothing:
                 return report_dropped(result_of(call, address, draft.before), draft)
@@ -115,7 +123,9 @@ class Operation:
                 return await _finish(call, draft, handover, json.loads(response.body))
             if not 400 <= response.status < 500 or response.status == 408:
                 raise OutcomeUnknown(f"http_{response.status}")
-            if response.status != 409:
+            if response.status == 429 and draft.request.evicts:  # a budget's status lags behind its pods
+                await asyncio.sleep(EVICTION_PAUSE_S)
+            elif response.status != 409:
                 raise refusal(response, hide_values=address.kind.is_secret)
         raise Unavailable(message=BUSY)
 
@@ -181,7 +191,7 @@ async def _finish(call: KubeCall, draft: Draft, handover: Handover | None, respo
     stored: Object | None = response
     with suppress(Rejected, Unavailable):
         if draft.after is None or is_final_removal(draft):
-            stored = None if response.get("kind") == "Status" else response
+            stored = None if response.get("kind") == "Status" and not draft.request.evicts else response
             stored = stored and await _wait_until_gone(call, draft.address, SETTLE_S)
         elif draft.address.kind.label == DEFINITION:
             await _wait_until_served(call, response)

@@ -10,7 +10,6 @@ from typing import Any, Final
 from adapters._kubernetes._api import Api
 from adapters._kubernetes._fields import Object
 from adapters._kubernetes._kinds import Address
-from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import Response
 
 MANAGER: Final = "remit"
@@ -33,10 +32,6 @@ _PATCH_TYPES: Final = {
     Verb.MERGE: "application/merge-patch+json",
     Verb.JSON: "application/json-patch+json",
 }
-
-
-class EvictionRefused(Exception):
-    """The pod's disruption budget allows no eviction now. Nothing was changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +87,7 @@ class Request:
             return await api.http.request("DELETE", address.path, body=_encoded(options), is_write=True)
         metadata = {"name": address.name, "namespace": address.namespace}
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
-        response = await api.http.request("POST", f"{address.path}/eviction", body=_encoded(eviction), is_write=True)
-        if response.status == 429 and b"DisruptionBudget" in response.body:
-            raise EvictionRefused(refusal(response).message)
-        return response
+        return await api.http.request("POST", f"{address.path}/eviction", body=_encoded(eviction), is_write=True)
 
 
 def replacement(address: Address, live: Object, content: Object) -> Request:
