@@ -163,6 +163,7 @@ async def test_a_subscriber_to_some_tables_needs_nothing(desk, other_server):
     await change_and_undo(desk, primary)
     primary.sql("INSERT INTO note VALUES (2, 'later')")
     other_server.process.wait_for(lambda: replica.sql("SELECT count(*) FROM note") == [(2,)])
+    assert replica.sql("SELECT id, body FROM note ORDER BY id") == [(1, "old"), (2, "later")]
 
 
 @pytest.mark.services
