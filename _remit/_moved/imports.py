@@ -50,6 +50,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.engine.leased_saga:WorkerContext",
     ),
     "execution.engine.rulings": ("execution.core._readings:STATE_UNCLEAR",),
+    "execution.simulation.intents.schedule": ("execution.proposal:Proposer",),
     "execution.store.readers": ("execution.store.engine:read_snapshot", "execution.store.engine:reader_engine"),
     "execution.store.registry": ("execution.core.states:EffectClass",),
     "execution.store.rule_usage": ("sqlalchemy:update",),

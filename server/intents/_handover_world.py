@@ -31,8 +31,9 @@ from execution.core.unit_of_work import CommitUnit
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
+from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents._watched_schedule import WatchedSchedule
-from execution.simulation.intents.schedule import _AGENT, _OPERATOR, _SIM, IntentSchedule, ScheduledWorld
+from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
 from execution.simulation.monitors.witness import Invariant
@@ -43,7 +44,7 @@ from server.intents._connectors.clients import ConnectorClients
 from server.intents._connectors.writes import WriteTool
 
 _SYSTEM: Final = "prod"
-_PLACES: Final = {_SIM: Place(settings=SETTINGS)}
+_PLACES: Final = {SIM: Place(settings=SETTINGS)}
 _WEB: Final = {"kind": "deployments", "name": "web"}
 _LABELS: Final = {"tier": "1", "team": "shop"}
 _CALLS: Final[dict[str, dict[str, Any]]] = {
@@ -51,7 +52,7 @@ _CALLS: Final[dict[str, dict[str, Any]]] = {
     "delete": _WEB,
 }
 """The patch concerns a field with an owner and a free one, so it takes two requests. So does undoing the deletion."""
-_REVOCATION: Final = RevocationScope(tenant=_SIM, kind=RevocationKind.AGENT, value=_AGENT.principal)
+_REVOCATION: Final = RevocationScope(tenant=SIM, kind=RevocationKind.AGENT, value=AGENT.principal)
 _EVENT_WITHIN_COMMITS: Final = 8
 _CRASH_RATE: Final = 0.6
 _THINK_S: Final = 2.0
@@ -168,19 +169,19 @@ class HandoverSchedule(WatchedSchedule):
         assert tool is not None
         revoking = asyncio.create_task(self._revoke_when_due(operations))
         self._is_last_command = not self._world.is_undone
-        proposal = tool.proposal(_SIM, tool.arguments(arguments=self._world.proposals[0]))
-        root_id = await self._run_command(store, proposal, _AGENT)
+        proposal = tool.proposal(SIM, tool.arguments(arguments=self._world.proposals[0]))
+        root_id = await self._run_command(store, proposal, AGENT)
         if self._world.is_undone:
             self._is_last_command = True
             with suppress(IntakeRefused):
                 request = await store.read(partial(undo_request, catalog=self._catalog, root_id=root_id))
-                await self._run_command(store, *await store.read(partial(request.as_proposal, proposers=[_AGENT])))
+                await self._run_command(store, *await store.read(partial(request.as_proposal, proposers=[AGENT])))
         revoking.cancel()
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in self._sagas.values()]
 
     async def _revoke_when_due(self, operations: Operations) -> None:
         await self._revocation_due.wait()
-        await operations.revoke(_REVOCATION, operator=_OPERATOR, reason=_SIM)
+        await operations.revoke(_REVOCATION, operator=OPERATOR, reason=SIM)
 
     async def _run_command(self, store: Store, proposal: Proposal, proposer: Proposer) -> str:
         """Propose, approve and rule until the command has ended."""

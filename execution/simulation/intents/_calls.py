@@ -22,8 +22,9 @@ from execution.core.command import SagaState, parse_params
 from execution.core.states import ApprovalState, State
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
+from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents._watched_schedule import WatchedSchedule
-from execution.simulation.intents.schedule import _AGENT, _OPERATOR, _SIM, POLL_S
+from execution.simulation.intents.schedule import POLL_S
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 from execution.simulation.monitors.witness import Invariant
 from execution.store.writer import Store
@@ -102,15 +103,15 @@ class CallSchedule(WatchedSchedule):
         intake = Intake(store, self._catalog, self._clock, self._ids, DEFAULT_SETTINGS)
         for arguments in self._world.proposals:
             await asyncio.sleep(0.01)
-            agent = replace(_AGENT, principal=arguments["agent"])
-            await intake.propose(tool.proposal(_SIM, tool.arguments(**arguments)), agent)
+            agent = replace(AGENT, principal=arguments["agent"])
+            await intake.propose(tool.proposal(SIM, tool.arguments(**arguments)), agent)
         while not self._is_finished():
             await asyncio.sleep(self._rng.random() * POLL_S)
             await self._approve_some(operations)
             await self._rule_on_reviews(operations)
             if self._rng.random() < 0.05:
                 with suppress(OperationRefused):
-                    await operations.cancel(self._rng.choice(list(self._sagas)), operator=_OPERATOR, reason=_SIM)
+                    await operations.cancel(self._rng.choice(list(self._sagas)), operator=OPERATOR, reason=SIM)
         return [FinishedProposal(_arguments(saga), saga.root.state.value, saga) for saga in self._sagas.values()]
 
     async def _approve_some(self, operations: Operations) -> None:

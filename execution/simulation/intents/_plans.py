@@ -27,15 +27,15 @@ from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
 from execution.simulation.intents._files import FileWorld
+from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents._watched_schedule import WatchedSchedule
-from execution.simulation.intents.schedule import _AGENT, _OPERATOR, _SIM
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 from execution.simulation.monitors.witness import Invariant
 from execution.store import authority, schema
 from execution.store.writer import Store
 
 _FREEZE: Final = "freeze:all"
-_REVOCATION: Final = f"revoked:agent:{_AGENT.principal}"
+_REVOCATION: Final = f"revoked:agent:{AGENT.principal}"
 _ALTERED: Final = "altered"
 _EVENTS: Final = ("none", "none", "edit", "edit", "freeze", "revoke", "cancel", "restore", "alter")
 _TICK_S: Final = 0.3
@@ -62,8 +62,8 @@ class PlanSchedule(WatchedSchedule):
     async def _operate(self, store: Store) -> list[FinishedProposal]:
         tool = self._intent.tool
         assert tool is not None
-        proposals = (tool.proposal(_SIM, tool.arguments(**arguments)) for arguments in self._world.proposals)
-        plan = group_proposal("Job", [GroupCall(proposal=each, proposer=_AGENT) for each in proposals])
+        proposals = (tool.proposal(SIM, tool.arguments(**arguments)) for arguments in self._world.proposals)
+        plan = group_proposal("Job", [GroupCall(proposal=each, proposer=AGENT) for each in proposals])
         event = asyncio.create_task(self._cause_event(store))
         plan_id = await self._run_to_end(store, *plan, event)
         self._check_plan(self._sagas[plan_id])
@@ -86,7 +86,7 @@ class PlanSchedule(WatchedSchedule):
             for saga in tuple(self._sagas.values()):
                 with suppress(OperationRefused):
                     if _ALTERED in saga.root.params and not saga.root.is_terminal:
-                        await operations.cancel(saga.root.command_id, operator=_OPERATOR, reason=_SIM)
+                        await operations.cancel(saga.root.command_id, operator=OPERATOR, reason=SIM)
                     else:
                         await self._approve_if_pending(operations, saga)
             await self._rule_on_reviews(operations)
@@ -101,7 +101,7 @@ class PlanSchedule(WatchedSchedule):
             request = await store.read(partial(undo_request, catalog=self._catalog, root_id=plan_id))
         except IntakeRefused:  # nothing is left to undo
             return
-        undo = await store.read(partial(request.as_proposal, proposers=[_AGENT] * len(request.calls)))
+        undo = await store.read(partial(request.as_proposal, proposers=[AGENT] * len(request.calls)))
         undo_id = await self._run_to_end(store, *undo)
         is_kept = all(text.startswith(("old", "unseen")) for text in self._world.files.values())
         is_true = self._sagas[undo_id].root.ending != "completed" or is_kept
@@ -121,10 +121,10 @@ class PlanSchedule(WatchedSchedule):
                 await self._restrict(store, _FREEZE if self._event == "freeze" else _REVOCATION)
             case "cancel" if self._is_stopped_by_agent:
                 with suppress(IntakeRefused):
-                    await Withdrawals(store, self._clock).withdraw(plan_id, _AGENT.principal)
+                    await Withdrawals(store, self._clock).withdraw(plan_id, AGENT.principal)
             case "cancel":
                 with suppress(OperationRefused):
-                    await Operations(store, self._clock).cancel(plan_id, operator=_OPERATOR, reason=_SIM)
+                    await Operations(store, self._clock).cancel(plan_id, operator=OPERATOR, reason=SIM)
             case "restore":
                 await self._restore_journal(store)
             case "alter":
@@ -149,7 +149,7 @@ class PlanSchedule(WatchedSchedule):
 
     async def _restrict(self, store: Store, scope: str) -> None:
         now_ms = self._clock.now_ms()
-        await store.transact(lambda conn: authority.restrict(conn, scope, reason=_SIM, by=_OPERATOR, now_ms=now_ms))
+        await store.transact(lambda conn: authority.restrict(conn, scope, reason=SIM, by=OPERATOR, now_ms=now_ms))
         self._stop = scope
         if scope == _FREEZE:
             await asyncio.sleep(self._rng.random() * 100)

@@ -29,9 +29,9 @@ from execution.engine.worker import Worker
 from execution.policy import signed_acts
 from execution.policy.approvers import Approver, approval_statement
 from execution.ports import Ports
-from execution.proposal import Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
+from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents.faults import FaultyNetwork
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 from execution.simulation.journal_io import CommitSide, DiskFaultRates, SimulatedDisk, simulated_store
@@ -46,13 +46,8 @@ from execution.store.writer import Store
 FAULTS_END_S: Final = 900.0
 END_S: Final = 6_000.0
 POLL_S: Final = 30.0
-_SIM: Final = "simulation"
-_OPERATOR: Final = "operator:ann"
 _KEY: Final = OperatorKey(name="ann", private=Ed25519PrivateKey.from_private_bytes(bytes(32)))
-_OPERATORS: Final = {_OPERATOR: Approver(key=_KEY.public_key(), may=frozenset({signed_acts.RULE}))}
-_AGENT: Final = Proposer(
-    principal="agent:bot", client_id=_SIM, tenant=_SIM, issuer=_SIM, token_id=_SIM, key_id=_SIM, decision_id=_SIM
-)
+_OPERATORS: Final = {OPERATOR: Approver(key=_KEY.public_key(), may=frozenset({signed_acts.RULE}))}
 
 
 class _EmptyArtifacts:
@@ -84,7 +79,7 @@ class IntentSchedule:
         self._commits = self._kills = 0
 
     def _compile_intent(self) -> CatalogEntry:
-        return compile_intent(self._world.intent, {_SIM: Place(settings=self._world.settings)}, hooks=self._network)
+        return compile_intent(self._world.intent, {SIM: Place(settings=self._world.settings)}, hooks=self._network)
 
     def _new_clients(self) -> dict[str, Clients]:
         return {self._intent.name: Clients()}
@@ -162,8 +157,8 @@ class IntentSchedule:
             chance=SeededJitter(self._rng),
             settings=DEFAULT_SETTINGS,
             owner=name,
-            installation=_SIM,
-            incarnation=_SIM,
+            installation=SIM,
+            incarnation=SIM,
             approvers=_OPERATORS,
             operators=_OPERATORS,
         )
@@ -196,8 +191,8 @@ class IntentSchedule:
         tool, operations = self._intent.tool, Operations(store, self._clock)
         assert tool is not None
         intake = Intake(store, self._catalog, self._clock, self._ids, DEFAULT_SETTINGS)
-        proposal = tool.proposal(_SIM, tool.arguments(**arguments))
-        first, second = await asyncio.gather(intake.propose(proposal, _AGENT), intake.propose(proposal, _AGENT))
+        proposal = tool.proposal(SIM, tool.arguments(**arguments))
+        first, second = await asyncio.gather(intake.propose(proposal, AGENT), intake.propose(proposal, AGENT))
         self._check_invariant(
             Invariant.ONE_COMMAND, first.command_id == second.command_id, f"{proposal.object_id} has two commands"
         )
@@ -216,7 +211,7 @@ class IntentSchedule:
                         operations, reviews[0], self._choose_review_verdict(saga, reviews[0])
                     )
                 if self._rng.random() < cancel_rate:
-                    await operations.cancel(root.command_id, operator=_OPERATOR, reason=_SIM)
+                    await operations.cancel(root.command_id, operator=OPERATOR, reason=SIM)
 
     async def _approve_if_pending(self, operations: Operations, saga: SagaState, after: str | None = None) -> None:
         approval = saga.approval_pending_or_given()
@@ -225,8 +220,8 @@ class IntentSchedule:
             await operations.approve(
                 approval.root_id,
                 content_hash=approval.content_hash,
-                operator=_OPERATOR,
-                signature=base64url.encode(sign_approval(_KEY, approval_statement(approval, _OPERATOR))),
+                operator=OPERATOR,
+                signature=base64url.encode(sign_approval(_KEY, approval_statement(approval, OPERATOR))),
                 approvers=_OPERATORS,
                 after=after,
             )
@@ -246,12 +241,12 @@ class IntentSchedule:
         return Verdict.ABANDON if abandons else Verdict.CONTINUE
 
     async def _submit_review_ruling(self, operations: Operations, review: Review, verdict: Verdict) -> None:
-        now_ms, answer = self._clock.now_ms(), signed_acts.ruling_payload(review, verdict=verdict, reason=_SIM)
+        now_ms, answer = self._clock.now_ms(), signed_acts.ruling_payload(review, verdict=verdict, reason=SIM)
         act = signed_acts.signed_act(
-            signed_acts.ruling_act(review.review_id, by=_OPERATOR, at_ms=now_ms, **answer), _KEY
+            signed_acts.ruling_act(review.review_id, by=OPERATOR, at_ms=now_ms, **answer), _KEY
         )
         await operations.request_ruling(
-            act.act_id, verdict=verdict, operator=_OPERATOR, reason=_SIM, at_ms=now_ms, signature=act.signature
+            act.act_id, verdict=verdict, operator=OPERATOR, reason=SIM, at_ms=now_ms, signature=act.signature
         )
 
 

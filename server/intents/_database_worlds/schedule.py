@@ -28,8 +28,9 @@ from execution.core.unit_of_work import CommitUnit
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.environment import DEFAULT_SETTINGS
+from execution.simulation.intents._identities import AGENT, SIM
 from execution.simulation.intents._watched_schedule import WatchedSchedule
-from execution.simulation.intents.schedule import _AGENT, _SIM, IntentSchedule, ScheduledWorld
+from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
 from execution.store._deliveries import record_delivery
@@ -42,8 +43,8 @@ from server.intents._database_worlds.checker import Checker, statement_of
 from server.intents._database_worlds.shop import STATEMENTS, Commit, Shop
 
 _SYSTEM: Final = "shop"
-_PLACES: Final = {_SIM: Place(settings=SETTINGS)}
-_REPEATING_AGENT: Final = replace(_AGENT, may_repeat=True)
+_PLACES: Final = {SIM: Place(settings=SETTINGS)}
+_REPEATING_AGENT: Final = replace(AGENT, may_repeat=True)
 _QUOTAS: Final = ReadQuotas(reads_per_hour=1_000, bytes_per_hour=1_000_000)
 _COMMITS_PER_CALL: Final = 12
 """About how often a call commits to the journal. Backups and edits are spread over that many commits."""
@@ -159,7 +160,7 @@ class DatabaseSchedule(WatchedSchedule):
         """Propose the job as the gateway does, which first decides whether it is a retry."""
         tool = self._intent.tool
         assert tool is not None
-        calls = [tool.proposal(_SIM, tool.arguments(arguments=each)) for each in self._world.proposals]
+        calls = [tool.proposal(SIM, tool.arguments(arguments=each)) for each in self._world.proposals]
         proposal, proposer = calls[0], _REPEATING_AGENT
         if len(calls) > 1:
             proposal, proposer = group_proposal("Job", [GroupCall(proposal=each, proposer=proposer) for each in calls])
