@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from adapters._kubernetes import _reads, _titles, logs
-from adapters._kubernetes._api import Api
-from adapters._kubernetes._arguments import ApplyArguments, DeleteArguments, PatchArguments, split_manifest
-from adapters._kubernetes._operations import Operation
-from adapters._kubernetes._previews import Facts
-from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch, is_still_deleted
-from adapters._kubernetes._refusals import CHANGED_SINCE
-from adapters._kubernetes._undo import draft_undo
-from adapters._kubernetes.ownership_check import find_conflicts
-from adapters._kubernetes.readiness import read_readiness
+from adapters._kubernetes.connection.api import Api
+from adapters._kubernetes.connection.refusals import CHANGED_SINCE
+from adapters._kubernetes.drafting.arguments import ApplyArguments, DeleteArguments, PatchArguments, split_manifest
+from adapters._kubernetes.drafting.proposals import draft_apply, draft_delete, draft_patch, is_still_deleted
+from adapters._kubernetes.ownership.conflicts import find_conflicts
+from adapters._kubernetes.preview import titles
+from adapters._kubernetes.preview.previews import Facts
+from adapters._kubernetes.reads import logs
+from adapters._kubernetes.reads import reads as _reads
 from adapters._kubernetes.settings import Settings, target
+from adapters._kubernetes.write.operations import Operation
+from adapters._kubernetes.write.readiness import read_readiness
+from adapters._kubernetes.write.undo import draft_undo
 from remit import Connector, Read, Rejected, Undo, Write
 
 _EVERY_WRITE: Final[dict[str, Any]] = {
@@ -59,7 +61,7 @@ connector: Final = Connector(
                 "patch to change a few fields, or to remove any other."
             ),
             arguments=ApplyArguments,
-            title=_titles.apply_title,
+            title=titles.apply_title,
             parts=split_manifest,
             is_idempotent=ApplyArguments.names_its_object,
             **Operation(draft_apply).functions(),
@@ -69,7 +71,7 @@ connector: Final = Connector(
             "patch",
             summary="Change some fields of one Kubernetes object, such as its replicas, an image or a ConfigMap's key.",
             arguments=PatchArguments,
-            title=_titles.patch_title,
+            title=titles.patch_title,
             is_idempotent=PatchArguments.sets_state,
             **Operation(draft_patch).functions(),
             **_EVERY_WRITE,
@@ -78,7 +80,7 @@ connector: Final = Connector(
             "delete",
             summary="Delete one Kubernetes object, with the objects that it owns.",
             arguments=DeleteArguments,
-            title=_titles.delete_title,
+            title=titles.delete_title,
             is_idempotent=True,
             still_shows=is_still_deleted,
             **Operation(draft_delete).functions(),

@@ -11,10 +11,18 @@ from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
 from typing import Any, Final, cast
 
-from adapters._kubernetes._api import Api
-from adapters._kubernetes._fields import MISSING, Object
-from adapters._kubernetes.client import Response
-from adapters._kubernetes.managed_fields import UPDATE, Owner, Path, entries_of, owned_paths, value_at, with_paths
+from adapters._kubernetes.connection.api import Api
+from adapters._kubernetes.connection.client import Response
+from adapters._kubernetes.objects.fields import MISSING, Object
+from adapters._kubernetes.objects.managed_fields import (
+    UPDATE,
+    Owner,
+    Path,
+    entries_of,
+    owned_paths,
+    value_at,
+    with_paths,
+)
 from adapters._kubernetes.settings import Settings
 from remit import Secret
 

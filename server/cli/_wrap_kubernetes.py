@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
-from adapters._kubernetes.client import KubeClient
-from adapters._kubernetes.client_access import SAMPLE_KINDS, Access, NamespaceAccess, review_access
-from adapters._kubernetes.kubeconfig import Kubeconfig, KubeconfigError, KubeContext, server_of
+from adapters._kubernetes.connection.client import KubeClient
+from adapters._kubernetes.connection.client_access import SAMPLE_KINDS, Access, NamespaceAccess, review_access
+from adapters._kubernetes.connection.kubeconfig import Kubeconfig, KubeconfigError, KubeContext, server_of
 from adapters._kubernetes.settings import ALL_NAMESPACES, NEW_WAIT_READY_S, Settings, normalized_url, target
 from adapters.transport.network import DIRECT, Proxy
 from execution.api.model import Rejected, Secret, Unavailable

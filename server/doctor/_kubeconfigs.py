@@ -37,7 +37,7 @@ def check_own_kubeconfigs() -> Iterator[Symptom]:
 
 def _usable_contexts() -> dict[str, str]:
     """Describe the contexts that have a credential, by their server. No plugin is run."""
-    from adapters._kubernetes.kubeconfig import Kubeconfig, KubeconfigError, server_of
+    from adapters._kubernetes.connection.kubeconfig import Kubeconfig, KubeconfigError, server_of
 
     found: dict[str, dict[str, None]] = {}
     for variable in (environment_variable("KUBECONFIG"), ""):

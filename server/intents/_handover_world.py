@@ -14,8 +14,8 @@ from random import Random
 from typing import Any, Final, TypeVar
 
 from adapters._kubernetes import connector
-from adapters._kubernetes.deployers import is_remit
-from adapters._kubernetes.handover import UNUSED_FIELD
+from adapters._kubernetes.drafting.deployers import is_remit
+from adapters._kubernetes.ownership.handover import UNUSED_FIELD
 from adapters._kubernetes.simulated import SETTINGS, MemoryCluster, SimulatedApi
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused, Operations

@@ -92,7 +92,7 @@ def _kubernetes_hint(*options: str) -> str:
 
 
 def _kubernetes_server(command: Sequence[str], variables: Mapping[str, str]) -> KnownServer:
-    from adapters._kubernetes.kubeconfig import Kubeconfig, KubeconfigError, server_of
+    from adapters._kubernetes.connection.kubeconfig import Kubeconfig, KubeconfigError, server_of
     from server.wrapping._kube_context import with_plugin_environment
 
     def unpinned(*notes: str) -> KnownServer:

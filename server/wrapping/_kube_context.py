@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
-from adapters._kubernetes.client_credentials import PLUGIN_VERSIONS
-from adapters._kubernetes.kubeconfig import KubeconfigError, KubeContext, server_of
+from adapters._kubernetes.connection.client_credentials import PLUGIN_VERSIONS
+from adapters._kubernetes.connection.kubeconfig import KubeconfigError, KubeContext, server_of
 from adapters.transport.network import LOOPBACK, NetworkSettings, Proxy
 from server.configuration.loader import SECRET_BYTES_MAX, environment_variable
 from server.wrapping._environment import looks_secret

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from adapters._kubernetes._proposals import draft_delete
-from adapters._kubernetes.budgets import within_budgets
+from adapters._kubernetes.drafting.proposals import draft_delete
+from adapters._kubernetes.preview.budgets import within_budgets
 from execution.core._readiness import ReadinessState
 from server.jobs.digest import claim_due_alerts
 from tests.connectors import call, connected, message

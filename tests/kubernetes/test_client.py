@@ -7,7 +7,7 @@ from contextlib import aclosing, closing, suppress
 
 import pytest
 
-from adapters._kubernetes.client import OutcomeUnknown, connect
+from adapters._kubernetes.connection.client import OutcomeUnknown, connect
 from adapters._kubernetes.settings import Settings
 from execution.api.model import Rejected, Secret, Unavailable
 from tests.kubernetes.kubeconfigs import V1, Plugin

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._kubernetes.list_items import ItemDiff
+from adapters._kubernetes.objects.list_items import ItemDiff
 from tests.connectors import call, connected
 from tests.kubernetes.custom_kinds import create_custom
 from tests.kubernetes.shop import containers, deployment, fields, job, manifest, notes, scale, service

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters._kubernetes.client import OutcomeUnknown, Response
+from adapters._kubernetes.connection.client import OutcomeUnknown, Response
 from execution.api.model import Unavailable
 from tests.kubernetes.custom_kinds import create_custom, custom
 from tests.kubernetes.shop import TOOLS, config_map, containers, deployment, fields, job, manifest, notes

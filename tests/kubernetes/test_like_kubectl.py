@@ -5,7 +5,7 @@ from copy import deepcopy
 
 import pytest
 
-from adapters._kubernetes._content import LAST_APPLIED
+from adapters._kubernetes.objects.content import LAST_APPLIED
 from execution.api.model import Rejected
 from tests.kubernetes.deployers import Kubectl
 from tests.kubernetes.shop import Shop, config_map, deployment, fields, manifest, notes, scale, service

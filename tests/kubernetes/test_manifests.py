@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters._kubernetes._arguments import ApplyArguments, split_manifest
+from adapters._kubernetes.drafting.arguments import ApplyArguments, split_manifest
 from execution.api.model import Rejected
 
 HEAD = "apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: one}\n"

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters._kubernetes.passwords import mask_text, mask_value
+from adapters._kubernetes.objects.passwords import mask_text, mask_value
 from execution.api.redaction import CREDENTIAL_MASK
 from tests.connectors import call, connected
 from tests.kubernetes.custom_kinds import create_custom

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._kubernetes._fields import ALLOCATED
+from adapters._kubernetes.objects.fields import ALLOCATED
 from execution.api.model import Rejected
 from tests.kubernetes.shop import (
     TOOLS,

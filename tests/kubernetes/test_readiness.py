@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters._kubernetes.pod_obstacles import pod_obstacles
+from adapters._kubernetes.workloads.pod_obstacles import pod_obstacles
 from server.console.app import console_app
 from server.jobs.digest import claim_due_alerts
 from tests.integration.wrapped.conftest import _SERVING
@@ -111,7 +111,7 @@ async def test_a_job_that_removes_itself_reports_how_it_ended(tools, shop, kubel
 
 
 async def test_a_crash_loop_that_runs_between_its_waits_raises_one_alert(desk, shop, kubelet, monkeypatch):
-    monkeypatch.setattr("adapters._kubernetes.readiness.STUCK_S", 0)
+    monkeypatch.setattr("adapters._kubernetes.write.readiness.STUCK_S", 0)
     monkeypatch.setattr("server.jobs.digest.WRITTEN_WITHIN_MS", 0)
     async with followed(desk) as agent:
         at = _SERVING[desk.home][0]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._kubernetes.client import Response
+from adapters._kubernetes.connection.client import Response
 from execution.api.model import Rejected
 from tests.kubernetes.shop import config_map, deployment, direct, manifest
 

@@ -1,0 +1,1 @@
+"""Connects to the API server with a kubeconfig's credentials, sends requests and classifies its refusals."""

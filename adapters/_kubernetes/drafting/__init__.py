@@ -1,0 +1,1 @@
+"""Turns an agent's arguments into the exact request, and predicts its result with a dry run."""

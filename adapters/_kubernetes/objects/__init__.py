@@ -1,0 +1,1 @@
+"""Kubernetes objects as data: their kinds, fields, owners of fields and secrets."""

@@ -1,0 +1,1 @@
+"""Finds conflicts with other field managers, and hands fields over between managers."""
