@@ -3,7 +3,7 @@
 import os
 import random
 
-from adapters._database.mysql import cascades
+from adapters._database.mysql.inspection import cascades
 from adapters._database.rows.source import open_catalog
 from remit import Rejected
 from tests.database.conftest import on_all_databases

@@ -2,8 +2,8 @@
 
 import pytest
 
-from adapters._database.mysql.catalog_procedure import create_statement, procedure_name
-from adapters._database.mysql.privileges import Privileges
+from adapters._database.mysql.inspection.catalog_procedure import create_statement, procedure_name
+from adapters._database.mysql.inspection.privileges import Privileges
 from adapters._database.mysql.session import PINNED
 from remit import Rejected
 from tests.database.writing import Writer, hiding

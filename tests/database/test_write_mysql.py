@@ -9,9 +9,9 @@ import pytest
 
 from adapters._database import markers
 from adapters._database.connection.session import Session
-from adapters._database.mysql import catalog_procedure
-from adapters._database.mysql.row_writer import RowWriter
+from adapters._database.mysql.inspection import catalog_procedure
 from adapters._database.mysql.session import PINNED
+from adapters._database.mysql.writing.row_writer import RowWriter
 from execution.api.model import Rejected, Unavailable
 from tests.connectors import connected
 from tests.database.conftest import MYSQL_PRODUCTS
@@ -290,7 +290,7 @@ async def test_a_table_behind_a_trigger_that_became_myisam_after_the_approval_is
 
 
 async def test_in_large_tables_related_and_new_rows_are_found_and_others_admitted(my, monkeypatch):
-    monkeypatch.setattr("adapters._database.mysql.table_comparison.SCANNED_ROWS_MAX", 10)
+    monkeypatch.setattr("adapters._database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 10)
     writer = Writer(
         my,
         f"""CREATE TABLE film (id int PRIMARY KEY, n int); CREATE TABLE copy (film int PRIMARY KEY, n int);

@@ -10,16 +10,16 @@ from typing import Final, Self
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Row, Session
-from adapters._database.mysql.cascades import CascadeRules
 from adapters._database.mysql.dialect import MysqlDialect
-from adapters._database.mysql.inventory import Inventories, Inventory, describe, unreadable
+from adapters._database.mysql.inspection.cascades import CascadeRules
+from adapters._database.mysql.inspection.inventory import Inventories, Inventory, describe, unreadable
+from adapters._database.mysql.inspection.privileges import Privileges
+from adapters._database.mysql.inspection.stored_code import called_functions, listed_tables
+from adapters._database.mysql.inspection.trigger_reach import TriggerReach
 from adapters._database.mysql.names import database_name, literal
-from adapters._database.mysql.privileges import Privileges
 from adapters._database.mysql.session import MysqlSession
-from adapters._database.mysql.stored_code import called_functions, listed_tables
 from adapters._database.mysql.text import unescaped
-from adapters._database.mysql.trigger_reach import TriggerReach
-from adapters._database.mysql.types import members
+from adapters._database.mysql.values.types import members
 from adapters._database.rows.catalog import (
     Catalog,
     Check,

@@ -13,10 +13,10 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, Final
 
-from adapters._database.mysql.assignments import from_old_values
 from adapters._database.mysql.session import MysqlSession
-from adapters._database.mysql.text_comparisons import with_conversion_warnings
-from adapters._database.mysql.text_conversions import conversion_warnings
+from adapters._database.mysql.values.text_comparisons import with_conversion_warnings
+from adapters._database.mysql.values.text_conversions import conversion_warnings
+from adapters._database.mysql.writing.assignments import from_old_values
 from adapters._database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters._database.preview.inserts import Derivations, InsertDerivation, UpsertDerivation
 from adapters._database.preview.screening import Screened

@@ -11,9 +11,9 @@ from typing import Any, Final, cast
 from adapters._database.connection.session import Session
 from adapters._database.mysql.clauses import parse
 from adapters._database.mysql.names import literal, quoted
-from adapters._database.mysql.repeated_hour import with_exact_instants
 from adapters._database.mysql.session import MysqlSession
-from adapters._database.mysql.types import type_of
+from adapters._database.mysql.values.repeated_hour import with_exact_instants
+from adapters._database.mysql.values.types import type_of
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, column_list
 from adapters._database.statement.clauses import Statement

@@ -5,9 +5,9 @@
 from __future__ import annotations
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.inventory import describe
+from adapters._database.mysql.inspection.inventory import describe
+from adapters._database.mysql.inspection.readable_columns import readable_types, refuse_unchecked_joins
 from adapters._database.mysql.names import database_name, masked_tables, masking_view, quoted, remit_database
-from adapters._database.mysql.readable_columns import readable_types, refuse_unchecked_joins
 from adapters._database.privacy.masks import MaskedQuery, Masks
 from adapters._database.statement.text import Fragment, fold, tokenize
 from remit import Rejected

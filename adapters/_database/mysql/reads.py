@@ -16,10 +16,10 @@ from asyncmy.constants import FIELD_TYPE
 
 from adapters._database.connection.session import Row, Session
 from adapters._database.mysql.errors import error_number
-from adapters._database.mysql.readable_columns import keywords_of
+from adapters._database.mysql.inspection.readable_columns import keywords_of
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.text import normalized
-from adapters._database.mysql.types import as_text
+from adapters._database.mysql.values.types import as_text
 from adapters._database.privacy.screening import require_screened
 from adapters._database.reads.diagnostics import Explain, checked_explain, screened_write, writers_plan
 from adapters._database.reads.reader import ONLY_QUERIES, Reader

@@ -9,9 +9,9 @@ from itertools import groupby
 from typing import Final, cast
 
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.mysql.new_rows import Inserter
-from adapters._database.mysql.row_writer import RowWriter, batches
 from adapters._database.mysql.session import SQL_MODE, MysqlSession
+from adapters._database.mysql.writing.new_rows import Inserter
+from adapters._database.mysql.writing.row_writer import RowWriter, batches
 from adapters._database.rows.cascades import BLOCKING, Cascade
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, by_table, known, pick

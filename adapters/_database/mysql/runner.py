@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from adapters._database.mysql.new_rows import Inserter
-from adapters._database.mysql.row_writer import RowWriter, batches
+from adapters._database.mysql.writing.new_rows import Inserter
+from adapters._database.mysql.writing.row_writer import RowWriter, batches
 from adapters._database.preview.derivation import Derivation
 from adapters._database.preview.inserts import derive
 from adapters._database.preview.prediction import Effect, Mode, SetDigest, list_rows

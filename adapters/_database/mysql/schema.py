@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import Any, Final
 
 from adapters._database.connection.session import Row, Session
-from adapters._database.mysql.inventory import Inventories, Inventory, describe
+from adapters._database.mysql.inspection.inventory import Inventories, Inventory, describe
 from adapters._database.mysql.names import database_name, literal, quoted
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.mysql.text import unescaped

@@ -10,15 +10,15 @@ import re
 from typing import Final
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.inventory import describe
-from adapters._database.mysql.names import database_name, masked_tables
-from adapters._database.mysql.readable_columns import (
+from adapters._database.mysql.inspection.inventory import describe
+from adapters._database.mysql.inspection.readable_columns import (
     has_natural_join,
     names_in,
     readable_types,
     refuse_histograms,
     refuse_unchecked_joins,
 )
+from adapters._database.mysql.names import database_name, masked_tables
 from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.screening import Drift, SecretColumns, unreviewed_secrets
 from adapters._database.settings import Settings

@@ -15,8 +15,8 @@ from typing import Self, cast
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.mysql.table_comparison import TableComparison
-from adapters._database.mysql.trigger_writes import TriggerWrites, trigger_writes
+from adapters._database.mysql.writing.table_comparison import TableComparison
+from adapters._database.mysql.writing.trigger_writes import TriggerWrites, trigger_writes
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.source import RowSource

@@ -7,12 +7,12 @@ from functools import partial
 from typing import Final
 
 from adapters._database.connection.client import Database
-from adapters._database.mysql.cascades import first_failure
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.mysql.json_values import warn_of_typed_values
-from adapters._database.mysql.long_values import unrestorable
+from adapters._database.mysql.inspection.cascades import first_failure
 from adapters._database.mysql.names import quoted
-from adapters._database.mysql.row_order import require_valid_order
+from adapters._database.mysql.values.json_values import warn_of_typed_values
+from adapters._database.mysql.values.long_values import unrestorable
+from adapters._database.mysql.writing.row_order import require_valid_order
 from adapters._database.preview.deletion_order import check_deletion_order
 from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.preview.reversibility import REVERSE

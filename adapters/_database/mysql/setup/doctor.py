@@ -7,9 +7,9 @@ from typing import Final
 from adapters._database.connection.client import Database
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.mysql.inventory import Inventory
+from adapters._database.mysql.inspection.inventory import Inventory
+from adapters._database.mysql.inspection.readable_columns import readable_types
 from adapters._database.mysql.names import database_name, own_name
-from adapters._database.mysql.readable_columns import readable_types
 from adapters._database.mysql.setup.connection import queries_in
 from adapters._database.mysql.setup.grants import reader_rights
 from adapters._database.mysql.setup.placement import backup_warning

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from adapters._database.mysql.inspection.privileges import Grant, parsed_grants
 from adapters._database.mysql.names import database_name, is_masking_view, literal, remit_database
-from adapters._database.mysql.privileges import Grant, parsed_grants
 from adapters._database.mysql.setup.connection import Query
 from adapters._database.settings import Settings
 

@@ -9,11 +9,11 @@ from typing import Final
 from asyncmy.errors import MySQLError
 
 from adapters._database.mysql.address import parse_address
-from adapters._database.mysql.catalog_procedure import procedure_name
 from adapters._database.mysql.connecting import login_of
 from adapters._database.mysql.errors import LOGIN_DENIED, error_number, reason
+from adapters._database.mysql.inspection.catalog_procedure import procedure_name
+from adapters._database.mysql.inspection.privileges import Grant
 from adapters._database.mysql.names import literal, masked_tables, masking_view, quoted, remit_database
-from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup import scripts
 from adapters._database.mysql.setup.connection import Query, connected
 from adapters._database.mysql.setup.grants import missing_privileges, own_grants, reader_rights

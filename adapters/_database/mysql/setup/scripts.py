@@ -6,8 +6,9 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
-from adapters._database.mysql import catalog_procedure
 from adapters._database.mysql.address import parse_address
+from adapters._database.mysql.inspection import catalog_procedure
+from adapters._database.mysql.inspection.privileges import Grant
 from adapters._database.mysql.names import (
     database_name,
     has_own_database,
@@ -20,7 +21,6 @@ from adapters._database.mysql.names import (
     quoted,
     remit_database,
 )
-from adapters._database.mysql.privileges import Grant
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings
 from adapters._database.setup.leave_out import shown_tables

@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from adapters._database.mysql.inspection.privileges import Grant
+from adapters._database.mysql.inspection.readable_columns import TYPE_NAME
 from adapters._database.mysql.names import database_name, is_own_name, literal
-from adapters._database.mysql.privileges import Grant
-from adapters._database.mysql.readable_columns import TYPE_NAME
 from adapters._database.mysql.setup.connection import Query
 from adapters._database.mysql.setup.grants import own_grants
 from adapters._database.privacy.column_types import Types, types_by_table

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.types import type_of
+from adapters._database.mysql.values.types import type_of
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange
 from remit import Rejected

@@ -14,7 +14,7 @@ from typing import Final
 
 from adapters._database.mysql.names import literal
 from adapters._database.mysql.session import MysqlSession
-from adapters._database.mysql.types import is_zero_date
+from adapters._database.mysql.values.types import is_zero_date
 from adapters._database.rows.catalog import Column
 
 _WINDOW_S: Final = 6 * 3600

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from adapters._database.mysql.long_values import packet_limit, sent_ahead
+from adapters._database.mysql.values.long_values import packet_limit, sent_ahead
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, Unknown, Value, known, pick
 from adapters._database.rows.dialect import column_list

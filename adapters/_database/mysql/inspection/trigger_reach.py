@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.inventory import Inventories
-from adapters._database.mysql.stored_code import called_functions, called_procedures, listed_tables, written_tables
+from adapters._database.mysql.inspection.inventory import Inventories
+from adapters._database.mysql.inspection.stored_code import (
+    called_functions,
+    called_procedures,
+    listed_tables,
+    written_tables,
+)
 from adapters._database.rows.catalog import Name
 
 

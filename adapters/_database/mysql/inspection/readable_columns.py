@@ -9,7 +9,7 @@ from collections.abc import Collection
 from typing import Final
 
 from adapters._database.connection.session import Session
-from adapters._database.mysql.inventory import describe
+from adapters._database.mysql.inspection.inventory import describe
 from adapters._database.mysql.names import database_name, literal
 from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.statement.text import Fragment

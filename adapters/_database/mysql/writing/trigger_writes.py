@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, cast
 
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.mysql.stored_code import written_tables
+from adapters._database.mysql.inspection.stored_code import written_tables
 from adapters._database.rows.cascades import paths
 from adapters._database.rows.catalog import Name, Table
 from adapters._database.rows.source import RowSource

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import cast
 
-from adapters._database.mysql.row_writer import RowWriter
 from adapters._database.mysql.session import MysqlSession
+from adapters._database.mysql.writing.row_writer import RowWriter
 from adapters._database.preview.trigger_adjustments import settable_columns
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, Unknown, Value, known

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from adapters._database.mysql.dialect import RANDOM_FUNCTIONS
-from adapters._database.mysql.types import type_of
+from adapters._database.mysql.values.types import type_of
 from adapters._database.rows.catalog import Column
 from adapters._database.statement.clauses import Assignment, Statement
 from adapters._database.statement.text import Fragment, tokenize

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from adapters._database.connection.session import Row, Session
-from adapters._database.mysql.catalog_procedure import procedure_name
-from adapters._database.mysql.privileges import Privileges
+from adapters._database.mysql.inspection.catalog_procedure import procedure_name
+from adapters._database.mysql.inspection.privileges import Privileges
+from adapters._database.mysql.inspection.stored_code import assigned_fields
 from adapters._database.mysql.session import MysqlSession
-from adapters._database.mysql.stored_code import assigned_fields
 from adapters._database.rows.catalog import Trigger
 from remit import Rejected
 

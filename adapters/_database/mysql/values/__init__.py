@@ -1,0 +1,1 @@
+"""Reads, sends and compares the values of MySQL's types without loss."""

@@ -1,0 +1,1 @@
+"""Writes rows in the order that MySQL requires, and finds what assignments and triggers do to them."""
