@@ -12,7 +12,8 @@ from capabilities.file_cache import file_stamp
 from capabilities.resources import AGENT_PREFIX
 from execution.core.verdicts import PERSON
 from execution.proposal import Proposer
-from execution.store import _people, authority
+from execution.store._access import authority
+from execution.store._access import people as _people
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config

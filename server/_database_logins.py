@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from execution.store import _logins
-from execution.store.engine import database_url
+from execution.store._drivers import logins
+from execution.store._drivers.engine import database_url
 from server.configuration.loader import ConfigError, ConfigSecret
 
 
@@ -19,4 +19,4 @@ def follow_rotations(url: str, read: Callable[[], ConfigSecret | None]) -> None:
             return None
         return None if found is None else found.value
 
-    _logins.register_url_source(url, read_database_url, database_url)
+    logins.register_url_source(url, read_database_url, database_url)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from _remit import _platform
 from execution.ports.alerts import Alert
-from execution.store._reachability import find_outage
+from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreUnavailable, UnknownCommit
 from server._database_logins import follow_rotations
 from server._worker_health import reset_watchdog

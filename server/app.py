@@ -151,7 +151,7 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
 async def _reapply_erasures(config: Config, store: Store, clock: SystemClock) -> None:
     """Erase content again that a restored backup brought back."""
     from execution.admin.erasure import reapply_erasures
-    from execution.store.diagnostics import truncate_wal
+    from execution.store._maintenance.diagnostics import truncate_wal
     from server.jobs.archive import erase_in_archives
 
     if again := await reapply_erasures(store, clock):

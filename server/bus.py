@@ -14,7 +14,7 @@ from execution.bus import _file
 from execution.bus.memory import MemoryBus
 from execution.bus.network import Channel, NetworkBus
 from execution.bus.protocol import Bus
-from execution.store.engine import database_path, database_url
+from execution.store._drivers.engine import database_path, database_url
 from execution.store.errors import StoreUnusable
 from server._database_logins import follow_rotations
 from server.configuration.loader import BUS_URL_VARIABLE, ConfigError
@@ -64,7 +64,7 @@ def bus_server(
     name = "remit_" + sha256(at.identity.installation.encode()).hexdigest()[:24]
     try:
         if url is None or url.value.startswith(("postgresql://", "postgres://", "postgresql+psycopg://")):
-            from execution.store import notifications
+            from execution.store._drivers import notifications
 
             target = journal if url is None else database_url(url.value)
             if url is not None and target != journal:

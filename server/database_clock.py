@@ -27,7 +27,7 @@ class DatabaseClock(SystemClock):
 
     def sync(self, conn: Connection) -> None:
         """Correct the clock only as far as the reading proves it wrong, so that a slow response adds no error."""
-        from execution.store.postgresql import server_time_s
+        from execution.store._drivers.postgresql import server_time_s
 
         sent_s = self.boot_s()
         server_s = server_time_s(conn)

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from execution.store.engine import display_name
+from execution.store._drivers.engine import display_name
 from execution.store.errors import StoreUnusable
 from execution.store.opening import is_used, open_store, read_without_migrating
 from execution.store.writer import Store

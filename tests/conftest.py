@@ -136,7 +136,8 @@ def journal_database(request):
     if getattr(request, "param", "sqlite") == "sqlite":
         yield
         return
-    from execution.store import engine, opening
+    from execution.store import opening
+    from execution.store._drivers import engine
 
     route = pgbouncer if request.param == "pgbouncer" else nullcontext
     with route(request.getfixturevalue("postgres_url")) as url, pytest.MonkeyPatch.context() as patch:

@@ -14,9 +14,10 @@ from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import FactType
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store import _attachments, artifacts, erased, registry
+from execution.store._commands import artifacts, attachments, registry
+from execution.store._maintenance import erased
+from execution.store._maintenance.erased import ErasureRecord
 from execution.store.connection import Connection
-from execution.store.erased import ErasureRecord
 from execution.store.errors import Stale
 from execution.store.writer import Store
 
@@ -66,7 +67,7 @@ async def reapply_erasures(store: Store, clock: Clock) -> tuple[str, ...]:
 
 def _erase_content(conn: Connection, sha256: str, now_ms: int) -> bool:
     was_stored = artifacts.erase(conn, sha256, now_ms)
-    _attachments.delete_index_entries(conn, sha256)
+    attachments.delete_index_entries(conn, sha256)
     return was_stored
 
 

@@ -21,11 +21,12 @@ from execution.core.next_action import open_review, review_only_context
 from execution.core.states import Blocker, EffectClass, ReviewKind
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock, IdGenerator
-from execution.store import inbox, registry
+from execution.store._approvals import inbox
+from execution.store._approvals.inbox import InboundDelivery
+from execution.store._commands import registry
+from execution.store._commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import Stale
-from execution.store.inbox import InboundDelivery
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 TRIES: Final = 20

@@ -21,7 +21,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, EffectClass, 
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.writer import Store

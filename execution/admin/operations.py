@@ -28,14 +28,16 @@ from execution.policy.approvers import Approvers, add_signature
 from execution.policy.fence import hold_scope
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Clock
-from execution.store import acts, authority, orphans, registry
-from execution.store import pending as questions
-from execution.store.acts import OperatorAct
+from execution.store._access import authority
+from execution.store._approvals import orphans
+from execution.store._approvals import pending as questions
+from execution.store._commands import acts, registry
+from execution.store._commands.acts import OperatorAct
+from execution.store._commands.registry import PAGE_MAX
+from execution.store._commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.incarnation import expiry_clock_ms
-from execution.store.registry import PAGE_MAX
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 from execution.views.messages import describe_progress
 

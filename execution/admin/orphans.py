@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from execution.core.command import Review
 from execution.core.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.policy.signed_acts import recorded_ruling
-from execution.store import orphans
-from execution.store.acts import record
+from execution.store._approvals import orphans
+from execution.store._commands.acts import record
 from execution.store.connection import Connection
 
 

@@ -16,8 +16,10 @@ from execution.admission.history import load_object_history, load_object_state
 from execution.core._groups import link_of
 from execution.core.command import SagaState
 from execution.core.states import AttemptSettlement
-from execution.store import archives, artifacts, journal, outbox, refusals, registry
-from execution.store.archives import SagaRows
+from execution.store._access import refusals
+from execution.store._commands import artifacts, journal, outbox, registry
+from execution.store._maintenance import archives
+from execution.store._maintenance.archives import SagaRows
 from execution.store.connection import Connection
 from execution.store.writer import Store
 

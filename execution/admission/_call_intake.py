@@ -21,7 +21,8 @@ from execution.core.identity import fingerprint, generation_suffix
 from execution.ports import Clock, IdGenerator
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store import authority, registry
+from execution.store._access import authority
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 

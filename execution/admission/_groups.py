@@ -34,7 +34,7 @@ from execution.core.command import Command, parse_params
 from execution.core.events import canonical
 from execution.core.identity import workflow_id
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 
 SEVERAL_PLACES: Final = "several"

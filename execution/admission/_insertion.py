@@ -19,11 +19,12 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.policy import risk
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, IntakeRefused
-from execution.store import artifacts, authority, registry
+from execution.store._access import authority
+from execution.store._commands import artifacts, registry
+from execution.store._commands.units import apply_unit
+from execution.store._sql.locking import admission_locks
 from execution.store.connection import Connection
 from execution.store.errors import LocksHeld
-from execution.store.locking import admission_locks
-from execution.store.units import apply_unit
 
 CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
 

@@ -13,7 +13,7 @@ from execution.core.command import Command
 from execution.core.identity import differing_arguments, fingerprint, generation_suffix
 from execution.core.states import AttemptSettlement
 from execution.proposal import IntakeRefused
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 
 

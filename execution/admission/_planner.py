@@ -25,8 +25,9 @@ from execution.core._undo import UNDOES
 from execution.core.identity import BusinessKey, workflow_id
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store import _object_history, artifacts, registry
-from execution.store._jobs import PrefetchingWork
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import artifacts, registry
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
@@ -140,7 +141,7 @@ def load_history(
 def has_other_id(intent: CatalogEntry, proposal: Proposal, tenant: str, conn: Connection) -> bool:
     """Whether the journal knows the object by the ID that it has under the other `erasable` setting."""
     workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.other_id)
-    return proposal.other_id != proposal.object_id and bool(_object_history.highest_version(conn, tenant, workflow))
+    return proposal.other_id != proposal.object_id and bool(object_history.highest_version(conn, tenant, workflow))
 
 
 def _suggest_version(error: IntakeRefused, argument: str, tenant: str, workflow: str, conn: Connection) -> None:

@@ -14,8 +14,11 @@ from typing import Final
 from execution.policy.fence import restriction_scopes
 from execution.ports._reads import BASE_PREFIX, BASE_VERSION, ReadFailed, ReadOperation
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store import _reads, artifacts, authority, pauses, registry
-from execution.store._reads import ReadRecord
+from execution.store._access import authority
+from execution.store._commands import artifacts, registry
+from execution.store._fleet import pauses
+from execution.store._reads import reads
+from execution.store._reads.reads import ReadRecord
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
 from execution.store.writer import Store
@@ -64,13 +67,13 @@ def admit_read(conn: Connection, read: ReadRecord, operation: ReadOperation, quo
     check_authority(conn, read, operation, now_ms)
     if pause := pauses.active_pauses(conn, now_ms).get(operation.throttle(read.place)):
         raise ReadFailed("system_paused", retryable=True, retry_after_s=(pause.until_ms - now_ms) / 1000)
-    used = _reads.read_usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
+    used = reads.read_usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
     if used.reads >= quotas.reads_per_hour or used.size >= quotas.bytes_per_hour:
         wait_s = (used.oldest_ms + QUOTA_PERIOD_MS - now_ms) / 1000
         raise ReadFailed("quota_reads", retryable=True, retry_after_s=wait_s)
     if used.open >= OPEN_READS_MAX:
         raise ReadFailed("busy", retryable=True, retry_after_s=1)
-    _reads.add(conn, read)
+    reads.add(conn, read)
 
 
 async def with_base_version(store: Store, proposal: Proposal, proposer: Proposer, now_ms: int) -> Proposal:
@@ -87,7 +90,7 @@ async def with_base_version(store: Store, proposal: Proposal, proposer: Proposer
     ):
         return replace(proposal, base=json.loads(kept))
     read = await store.hot(
-        lambda conn: _reads.find_base(conn, proposer.tenant, proposer.principal, proposal.site, named, now_ms)
+        lambda conn: reads.find_base(conn, proposer.tenant, proposer.principal, proposal.site, named, now_ms)
     )
     if read is None or read.result is None:
         raise IntakeRefused("base_expired", field=BASE_VERSION)

@@ -14,7 +14,7 @@ from execution.catalog import CatalogEntry
 from execution.core.command import Command
 from execution.core.identity import workflow_id
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 
 _REASONS: Final = {

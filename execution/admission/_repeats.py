@@ -13,10 +13,10 @@ from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
 from execution.core.states import ApprovalState
 from execution.proposal import Proposal, Proposer
-from execution.store import _deliveries, registry
-from execution.store._same_object import overwritten_among
-from execution.store._targets import replaced_by
-from execution.store._undone import undone_by
+from execution.store._commands import deliveries, registry
+from execution.store._objects.same_object import overwritten_among
+from execution.store._objects.targets import replaced_by
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 
 
@@ -85,7 +85,7 @@ def earlier_command(
         command_id=root.command_id,
         writes=writes,
         is_delivered=is_rolled_back
-        or any(_deliveries.is_delivered(conn, each.command_id) for each in filter(None, (root, plan))),
+        or any(deliveries.is_delivered(conn, each.command_id) for each in filter(None, (root, plan))),
         has_moved_on=any(each.created_at_ms > (root.completed_at_ms or 0) for each in newest),
     )
 
@@ -98,7 +98,7 @@ def _is_known_refusal(conn: Connection, catalog: Catalog, root: Command) -> bool
         return False
     saga = registry.load_saga(conn, root.command_id)
     is_rejected = any(each.state is ApprovalState.REJECTED for each in saga.approvals)
-    return not is_rejected and outcome_of(saga) is Outcome.FAILED and _deliveries.is_delivered(conn, root.command_id)
+    return not is_rejected and outcome_of(saga) is Outcome.FAILED and deliveries.is_delivered(conn, root.command_id)
 
 
 def _before_withdrawal(

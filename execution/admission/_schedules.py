@@ -10,7 +10,7 @@ from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.core.windows import ActiveFreeze
 from execution.proposal import IntakeRefused
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 

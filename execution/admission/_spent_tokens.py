@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from execution.proposal import IntakeRefused, Proposer
-from execution.store import acts
+from execution.store._commands import acts
 from execution.store.connection import Connection
 
 _RENEWAL_S: Final = 3

@@ -9,7 +9,7 @@ from typing import Final
 
 from execution.admission.new_saga import ARTIFACT
 from execution.proposal import IntakeRefused, Proposal, StoredArtifact
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.lint import STORED_IMAGE

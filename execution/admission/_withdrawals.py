@@ -25,7 +25,7 @@ from execution.core.events import FactType
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.ports import Clock
 from execution.proposal import IntakeRefused
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.errors import Stale
 from execution.store.writer import Store
 

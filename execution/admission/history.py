@@ -17,7 +17,8 @@ from execution.core.command import Command, parse_receipt
 from execution.core.kinds import kind_of
 from execution.core.outcomes import VERSION_SET_BY
 from execution.core.states import State
-from execution.store import _object_history, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 
 
@@ -50,8 +51,8 @@ def load_object_history(
 
     With `lock`, workers cannot change its unfinished sagas until the transaction ends, for example by passing a pivot.
     """
-    unfinished = _object_history.unfinished_roots(conn, tenant, workflow, lock=lock)
-    previous = _previous_version(conn, _object_history.landed_pivots(conn, tenant, workflow))
+    unfinished = object_history.unfinished_roots(conn, tenant, workflow, lock=lock)
+    previous = _previous_version(conn, object_history.landed_pivots(conn, tenant, workflow))
     return ObjectHistory(
         previous=_with_finished_steps(conn, previous) if whole and previous.command_id else previous,
         unfinished=tuple(sorted(unfinished, key=_version_sort_key)),
@@ -71,7 +72,7 @@ def _may_write_again(conn: Connection, root: Command) -> bool:
 
 def load_object_state(conn: Connection, tenant: str, workflow: str) -> ObjectState | None:
     """Return the object's current state, or None if no pivot has succeeded."""
-    newest = next(_object_history.landed_pivots(conn, tenant, workflow), None)
+    newest = next(object_history.landed_pivots(conn, tenant, workflow), None)
     if newest is None:
         return None
     return ObjectState(

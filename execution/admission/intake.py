@@ -38,12 +38,13 @@ from execution.policy.fence import restriction_scopes
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store import _admission_limits, authority, registry, usage
-from execution.store._jobs import AdmissionWork, PrefetchingWork
+from execution.store._access import admission_limits, authority, usage
+from execution.store._batches.jobs import AdmissionWork, PrefetchingWork
+from execution.store._commands import registry
+from execution.store._commands.units import lock_owners
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.incarnation import expiry_clock_ms
-from execution.store.units import lock_owners
 from execution.store.writer import Store
 
 PLAN_TRIES: Final = 5
@@ -166,7 +167,7 @@ class Intake:
         if proposer.max_uses is not None:
             authority.token_uses(conn, proposer.issuer, proposer.token_id)
         if proposer.max_open_commands is not None:
-            _admission_limits.count_open(conn, _open_commands_of(proposer))
+            admission_limits.count_open(conn, _open_commands_of(proposer))
         if self._quotas is not None:
             usage.stored_usage(conn, proposer.tenant)
 
@@ -250,7 +251,7 @@ class Intake:
         if limit is None:
             return
         wanted = _open_commands_of(proposer)
-        open_now = _admission_limits.count_open(conn, wanted) - sum(map(wanted.includes, superseded))
+        open_now = admission_limits.count_open(conn, wanted) - sum(map(wanted.includes, superseded))
         if open_now >= limit:
             _check_uses_left(conn, proposer, self._clock.now_ms())  # a free slot would not help a spent token
             raise IntakeRefused("too_many_open_commands", limit=limit, actual=open_now, retryable=True)
@@ -261,9 +262,9 @@ class Intake:
         if proposer.max_open_commands is not None:
             wanted = _open_commands_of(proposer)
             most = proposer.max_open_commands + sum(map(wanted.includes, checked.superseded))
-            _admission_limits.require_open(conn, wanted, most)
+            admission_limits.require_open(conn, wanted, most)
         if quotas is not None and not proposer.operator:
-            _admission_limits.require_quotas(
+            admission_limits.require_quotas(
                 conn, proposer.tenant, quotas.open_commands, quotas.proposals_per_day, quotas.content_bytes_per_day
             )
 
@@ -304,8 +305,8 @@ def _with_person(proposal: Proposal, proposer: Proposer, person: str) -> tuple[P
     return replace(proposal, calls=calls), replace(proposer, person=person)
 
 
-def _open_commands_of(proposer: Proposer) -> _admission_limits.OpenCommands:
-    return _admission_limits.OpenCommands(
+def _open_commands_of(proposer: Proposer) -> admission_limits.OpenCommands:
+    return admission_limits.OpenCommands(
         proposer.tenant, proposer.principal, proposer.decision_id, with_scheduled=not proposer.schedule_until_s
     )
 

@@ -23,9 +23,9 @@ from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.core.windows import NONE, ActiveFreeze, FreezeWindows
 from execution.ports import IdGenerator
 from execution.proposal import Proposal, Proposer
-from execution.store import authority
+from execution.store._access import authority
+from execution.store._access.usage import QuotaUsage
 from execution.store.errors import LocksHeld
-from execution.store.usage import QuotaUsage
 
 GRANT_S_DEFAULT: Final = 86_400
 ARTIFACT: Final = "artifact://sha256/"

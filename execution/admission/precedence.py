@@ -12,13 +12,13 @@ from execution.catalog import Catalog, CatalogEntry
 from execution.core.command import Command
 from execution.core.states import Phase
 from execution.proposal import IntakeRefused
-from execution.store import _object_history
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 
 
 def next_version(conn: Connection, tenant: str, workflow: str) -> int:
     """Return the first version above every proposal for an object, including failed and unfinished ones."""
-    version, _ = _object_history.highest_version(conn, tenant, workflow) or (0, 0)
+    version, _ = object_history.highest_version(conn, tenant, workflow) or (0, 0)
     return version + 1
 
 

@@ -7,9 +7,9 @@ from typing import Final
 from execution.admission.new_saga import PlannedProposal
 from execution.proposal import IntakeRefused
 from execution.settings import TenantQuotas
-from execution.store import usage
+from execution.store._access import usage
+from execution.store._access.usage import DAY_MS, QuotaUsage
 from execution.store.connection import Connection
-from execution.store.usage import DAY_MS, QuotaUsage
 
 OPEN_AGAIN_S: Final = 300.0
 """The retry delay for the open-command quota. It is long because open commands mostly wait for people."""

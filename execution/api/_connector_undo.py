@@ -33,9 +33,9 @@ from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value
 from execution.ports import Ports
 from execution.proposal import Proposal
-from execution.store import registry
-from execution.store._saved_values import load_saved_values
-from execution.store._undone import undone_by
+from execution.store._commands import registry
+from execution.store._commands.saved_values import load_saved_values
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 
 _CHANGED_SINCE: Final = "Something was changed after this command, and undoing it would overwrite that change."

@@ -27,9 +27,9 @@ from execution.engine.leased_saga import WorkerContext
 from execution.engine.throttle import SystemPaused
 from execution.ports import Ports
 from execution.ports._reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
-from execution.store import _reads
-from execution.store._idle_poll import IdlePoll
-from execution.store._reads import ReadRecord
+from execution.store._batches.idle_poll import IdlePoll
+from execution.store._reads import reads
+from execution.store._reads.reads import ReadRecord
 from execution.store.errors import StoreError
 
 RUNNING_MAX: Final = 64
@@ -44,13 +44,13 @@ class ReadRunner:
     """One worker's executor of reads. It keeps their arguments and row counts for `kept_days`, or else for an hour."""
 
     def __init__(self, env: WorkerContext, ports: Ports, idle: IdlePoll | None = None, *, kept_days: int = 0) -> None:
-        self._kept_ms = max(kept_days * _reads.DAY_MS, _reads.CONTENT_KEPT_MS)
+        self._kept_ms = max(kept_days * reads.DAY_MS, reads.CONTENT_KEPT_MS)
         self._purged_until_ms = 0
         self._env = env
         self._idle = idle or IdlePoll((), env.clock.now_ms)
         self._ports = ports
         has_checks = any(intent.tool or (intent.in_group and intent.reads) for intent in env.catalog.intents.values())
-        self._known = {*env.catalog.reads, *([_reads.RECHECK] if has_checks else [])}
+        self._known = {*env.catalog.reads, *([reads.RECHECK] if has_checks else [])}
         self._running: set[asyncio.Task[None]] = set()
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(PER_SYSTEM_MAX))
 
@@ -85,15 +85,15 @@ class ReadRunner:
         store = self._env.store
         now_ms = self._env.clock.now_ms()
         kept_since_ms = now_ms - self._kept_ms
-        contents, rows = await store.read(partial(_reads.expired_read_ids, now_ms=now_ms, kept_ms=self._kept_ms))
+        contents, rows = await store.read(partial(reads.expired_read_ids, now_ms=now_ms, kept_ms=self._kept_ms))
         contents += await store.read(
-            partial(_reads.expired_summary_ids, since_ms=self._purged_until_ms, before_ms=kept_since_ms)
+            partial(reads.expired_summary_ids, since_ms=self._purged_until_ms, before_ms=kept_since_ms)
         )
         if not contents and not rows:
             self._purged_until_ms = kept_since_ms
             return False
-        summaries = await store.read(partial(_reads.summaries_of, command_ids=contents, since_ms=kept_since_ms))
-        await store.transact(lambda conn: _reads.purge(conn, contents, rows, summaries), locks=_reads.LOCKS)
+        summaries = await store.read(partial(reads.summaries_of, command_ids=contents, since_ms=kept_since_ms))
+        await store.transact(lambda conn: reads.purge(conn, contents, rows, summaries), locks=reads.LOCKS)
         return True
 
     async def _claim_pending_reads(self, *, signalled: bool) -> list[ReadRecord]:
@@ -105,12 +105,12 @@ class ReadRunner:
         if not signalled:
             if self._idle.can_skip():
                 return []
-            waiting = await env.store.hot(lambda conn: _reads.queued_read_ids(conn, now_ms, known))
+            waiting = await env.store.hot(lambda conn: reads.queued_read_ids(conn, now_ms, known))
             if not waiting:
                 self._idle.found_nothing()
                 return []
         return await env.store.transact(
-            lambda conn: _reads.claim(conn, now_ms, known, env.owner, limit), locks=_reads.LOCKS
+            lambda conn: reads.claim(conn, now_ms, known, env.owner, limit), locks=reads.LOCKS
         )
 
     async def _run_and_record_read(self, read: ReadRecord) -> None:
@@ -120,7 +120,7 @@ class ReadRunner:
                 operation = env.catalog.reads.get((read.intent, read.operation))
                 outcome = await (self._run_throttled(read, operation) if operation else run_recheck(env, read))
             await env.store.transact(
-                lambda conn: _reads.finish(conn, read.command_id, env.clock.now_ms(), **outcome), locks=_reads.LOCKS
+                lambda conn: reads.finish(conn, read.command_id, env.clock.now_ms(), **outcome), locks=reads.LOCKS
             )
             env.signals.send(read.command_id)
 

@@ -18,10 +18,10 @@ from execution.engine._group_preview import OTHER_DIFF, CallRefusal, find_change
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.observer import step_context
 from execution.engine.throttle import SystemPaused
-from execution.store import registry
-from execution.store._reads import ReadRecord
-from execution.store._rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
-from execution.store._write_checks import commands_to_check
+from execution.store._commands import registry
+from execution.store._reads.reads import ReadRecord
+from execution.store._reads.rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
+from execution.store._reads.write_checks import commands_to_check
 
 _UNKNOWN = {"error_code": "read_failed", "result": "{}"}
 

@@ -17,8 +17,8 @@ from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.outcomes import Absent, CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Ports
-from execution.store._proposed_state import after_writes, load_proposed_state
-from execution.store._saved_values import writes_while_waiting
+from execution.store._commands.proposed_state import after_writes, load_proposed_state
+from execution.store._commands.saved_values import writes_while_waiting
 from execution.store.connection import Connection
 
 

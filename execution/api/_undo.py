@@ -44,8 +44,8 @@ from execution.core.states import AttemptSettlement, CompensationState, State
 from execution.engine._rollback_promises import NOT_READ, Footprint
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
-from execution.store._saved_values import load_saved_values
-from execution.store._undone import undone_by, undos_of
+from execution.store._commands.saved_values import load_saved_values
+from execution.store._objects.undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 

@@ -41,8 +41,8 @@ from execution.core.outcomes import (
     require_value,
 )
 from execution.ports import Ports
-from execution.store import registry
-from execution.store._saved_values import SavedValues, load_saved_values
+from execution.store._commands import registry
+from execution.store._commands.saved_values import SavedValues, load_saved_values
 from execution.store.connection import Connection
 
 CALLS: Final = "undo_calls"

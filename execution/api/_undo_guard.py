@@ -21,9 +21,9 @@ from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receip
 from execution.engine._group_snapshots import AS_LEFT, load_snapshots
 from execution.engine._rollback_promises import Footprint
 from execution.ports import Ports
-from execution.store import registry
-from execution.store._saved_values import load_saved_values
-from execution.store._undone import later_successes, undone_by
+from execution.store._commands import registry
+from execution.store._commands.saved_values import load_saved_values
+from execution.store._objects.undone import later_successes, undone_by
 from execution.store.connection import Connection
 
 

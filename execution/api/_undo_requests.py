@@ -17,8 +17,9 @@ from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import ARTICLE, workflow_id
 from execution.engine._group_snapshots import pivot_of
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
-from execution.store import _object_history, registry
-from execution.store._undone import undone_by, undos_of
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
+from execution.store._objects.undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 
@@ -42,7 +43,7 @@ class UndoRequest:
         calls = [GroupCall(proposal=undo, proposer=who, tool="propose_undo", strict=True) for (_, undo), who in pairs]
         plan, proposer = group_proposal(self.title, calls)
         workflow = workflow_id(proposer.tenant, GROUP_KIND, plan.site, plan.object_id)
-        earlier = _object_history.newest_root(conn, proposer.tenant, workflow)
+        earlier = object_history.newest_root(conn, proposer.tenant, workflow)
         if earlier is not None:
             plan = replace(plan, repeat_of=earlier.command_id if earlier.is_terminal else earlier.repeat_of)
         return plan, proposer

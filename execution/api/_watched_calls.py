@@ -38,7 +38,7 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.ports import Ports
-from execution.store._saved_values import SavedValues, load_saved_values
+from execution.store._commands.saved_values import SavedValues, load_saved_values
 
 READ_BACK_S: Final = 10.0
 _MARGIN_S: Final = 0.5

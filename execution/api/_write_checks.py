@@ -1,4 +1,4 @@
-"""A worker's side of `execution.store._write_checks`: reads whether the objects of finished writes still show them."""
+"""A worker's side of `execution.store._reads.write_checks`: reads whether finished writes are still in place."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from execution.engine.leased_saga import WorkerContext
 from execution.engine.observer import step_context
 from execution.engine.throttle import SystemPaused
 from execution.policy.fence import restriction_scopes
-from execution.store import authority, registry
-from execution.store._reads import ReadRecord
-from execution.store._write_checks import commands_to_check, write_check_result
+from execution.store._access import authority
+from execution.store._commands import registry
+from execution.store._reads.reads import ReadRecord
+from execution.store._reads.write_checks import commands_to_check, write_check_result
 from execution.store.connection import Connection
 
 

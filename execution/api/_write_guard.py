@@ -16,8 +16,8 @@ from execution.core._readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.states import State
 from execution.ports import Ports
-from execution.store import registry
-from execution.store._saved_values import SavedValues, calls_while_waiting, writes_while_waiting
+from execution.store._commands import registry
+from execution.store._commands.saved_values import SavedValues, calls_while_waiting, writes_while_waiting
 from execution.store.connection import Connection
 from execution.text._changed_lines import changes_same_place
 

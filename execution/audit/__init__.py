@@ -21,9 +21,9 @@ from execution.core.auditing import Discrepancy
 from execution.core.states import TERMINAL, ReviewKind
 from execution.engine.observer import Observer
 from execution.ports import Clock, Ports
-from execution.store import registry
+from execution.store._commands import registry
+from execution.store._commands.registry import PageCursor
 from execution.store.connection import Connection
-from execution.store.registry import PageCursor
 from execution.store.writer import Store
 
 __all__ = ["AuditFinding", "AuditReport", "AuditScope", "Auditor", "ReviewOpener"]

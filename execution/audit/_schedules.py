@@ -13,7 +13,7 @@ from execution.core.outcomes import Foreign
 from execution.core.states import ApprovalState, EffectClass, ReviewKind
 from execution.engine.observer import Observer
 from execution.policy.approvers import Approvers, approval_problem
-from execution.store import registry
+from execution.store._commands import registry
 from execution.views.deadline import unused_reauthorizations
 
 

@@ -26,9 +26,10 @@ from execution.core.identity import ARTICLE
 from execution.core.outcomes import CannotTell, Present
 from execution.core.states import Phase, ReviewKind, State
 from execution.engine.observer import Observer, StepLookup
-from execution.store import archives, registry
-from execution.store._targets import replaced_by
-from execution.store._undone import undos_of
+from execution.store._commands import registry
+from execution.store._maintenance import archives
+from execution.store._objects.targets import replaced_by
+from execution.store._objects.undone import undos_of
 from execution.store.connection import Connection
 from execution.store.writer import Store
 

@@ -17,7 +17,7 @@ from execution.core.states import Blocker, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.observer import StepLookup
 from execution.ports import Clock, IdGenerator
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.errors import Stale
 from execution.store.writer import Store
 

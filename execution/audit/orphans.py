@@ -19,8 +19,9 @@ from execution.core.identity import BusinessKey, marker
 from execution.core.orphan import CODE, Orphan, OrphanCloseReason, orphan_facts
 from execution.core.outcomes import CannotTell
 from execution.ports import Clock, Listing, ListsMarkedObjects, Ports
-from execution.store import orphans, registry
-from execution.store.registry import MarkerInputs
+from execution.store._approvals import orphans
+from execution.store._commands import registry
+from execution.store._commands.registry import MarkerInputs
 from execution.store.writer import Store
 
 LISTED_MAX: Final = 2_000

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.store.registry import PageCursor
+from execution.store._commands.registry import PageCursor
 
 COMMANDS_MAX: Final = 500
 

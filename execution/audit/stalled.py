@@ -12,7 +12,8 @@ from execution.core.command import Command, SagaState
 from execution.core.events import FactType
 from execution.core.states import Blocker, CompensationState, State
 from execution.policy.signed_acts import TAKING
-from execution.store import acts, journal, pending, registry
+from execution.store._approvals import pending
+from execution.store._commands import acts, journal, registry
 from execution.store.connection import Connection
 from execution.views.status import build_status
 

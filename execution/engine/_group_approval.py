@@ -38,8 +38,8 @@ from execution.engine._group_preview import CHANGED, DIFF, NOTHING_READ, Preview
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_proposer, is_withdrawn, matches_shown_text
 from execution.proposal import IntakeRefused
-from execution.store import registry
-from execution.store._groups import load_document
+from execution.store._commands import registry
+from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, FenceRefusalReason, FenceRefused
 from execution.store.incarnation import expiry_clock_ms

@@ -27,7 +27,7 @@ from execution.core.events import canonical
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine._rollback_promises import RollbackPromises
-from execution.store._groups import load_documents
+from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 
 if TYPE_CHECKING:  # commands that only read a status import this module

@@ -20,8 +20,8 @@ from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Ports
-from execution.store import registry
-from execution.store._saved_values import load_saved_values
+from execution.store._commands import registry
+from execution.store._commands.saved_values import load_saved_values
 from execution.store.connection import Connection
 
 if TYPE_CHECKING:  # commands that only read a status import this module

@@ -26,7 +26,7 @@ from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.engine._readiness import is_followed, observe_readiness
 from execution.engine.leased_saga import WorkerContext
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 
 _POLL_MIN_S: Final = 0.5

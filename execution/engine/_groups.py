@@ -56,8 +56,8 @@ from execution.engine.gates import _may_preview_again, _retry_unread_gate
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import approval_problem, is_withdrawn
 from execution.proposal import IntakeRefused, Proposal
-from execution.store import registry
-from execution.store._groups import load_document, referable_results
+from execution.store._commands import registry
+from execution.store._commands.groups import load_document, referable_results
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 

@@ -22,10 +22,10 @@ from execution.core.outcomes import CannotTell
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.observer import step_context
-from execution.store import registry
-from execution.store._idle_poll import IdlePoll
-from execution.store._readiness import load_observation, recent_writes
-from execution.store._undone import undone_by
+from execution.store._approvals.readiness import load_observation, recent_writes
+from execution.store._batches.idle_poll import IdlePoll
+from execution.store._commands import registry
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale, StoreError
 

@@ -31,10 +31,15 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_preview import find_change
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports
-from execution.store import registry
-from execution.store._groups import load_documents
-from execution.store._proposed_state import after_writes, call_reading_name, load_proposed_state, readings_of_call
-from execution.store._saved_values import SavedValues, load_saved_values
+from execution.store._commands import registry
+from execution.store._commands.groups import load_documents
+from execution.store._commands.proposed_state import (
+    after_writes,
+    call_reading_name,
+    load_proposed_state,
+    readings_of_call,
+)
+from execution.store._commands.saved_values import SavedValues, load_saved_values
 from execution.store.connection import Connection
 
 _FINISHED_CALLS: Final = "finished_calls"

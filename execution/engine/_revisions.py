@@ -18,7 +18,7 @@ from execution.engine.leased_saga import LeasedSaga
 from execution.engine.observer import Observer, step_context
 from execution.engine.performer import Performer
 from execution.ports import Ports
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.writer import Store
 
 REVISED: Final = "draft_edited"

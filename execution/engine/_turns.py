@@ -21,11 +21,11 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
 from execution.policy.approvers import rule_name
-from execution.store import _turns as turns
-from execution.store._jobs import PrefetchingWork
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import turns
+from execution.store._commands.registry import load_saga, load_saga_if
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale
-from execution.store.registry import load_saga, load_saga_if
 
 
 class TurnLost(Exception):

@@ -19,11 +19,12 @@ from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.policy.restrictions import COPIED_OR_RESTORED, freeze_everything
 from execution.ports import Clock, IdGenerator
-from execution.store import history, registry
+from execution.store._commands import registry
+from execution.store._commands.units import apply_unit
+from execution.store._drivers import history
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.incarnation import begin_incarnation
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 RESTORED: Final = "journal_restored"

@@ -68,10 +68,10 @@ from execution.policy._schedules import approved_until_ms
 from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, was_scheduled_or_frozen
 from execution.ports import Clock, Ports
-from execution.store._jobs import PrefetchingWork
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._fleet.outages import has_lost_write
 from execution.store.errors import FenceRefusalReason, FenceRefused, StoreError, UnknownCommit
 from execution.store.incarnation import current_incarnation, record_position, send_permit, wait_for_permit
-from execution.store.outages import has_lost_write
 
 _LOG: Final = logging.getLogger("remit.attempting")
 

@@ -16,7 +16,7 @@ from execution.core.definition import Compare, ThreeWayComparison
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Refused, WriteOutcome
 from execution.engine.leased_saga import LeasedSaga
 from execution.ports import Ports
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 

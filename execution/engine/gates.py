@@ -33,7 +33,7 @@ from execution.engine.leased_saga import LeasedSaga
 from execution.engine.rule_approval import request_approval
 from execution.policy._schedules import signed_terms
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 _LOG: Final = logging.getLogger("remit.approvers")

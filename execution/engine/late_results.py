@@ -14,8 +14,8 @@ from execution.core.events import FactType
 from execution.core.outcomes import Lost, WriteOutcome
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
+from execution.store._commands.registry import load_saga
 from execution.store.errors import CommandNotFound, Stale, StoreUnavailable, UnknownCommit
-from execution.store.registry import load_saga
 
 _LOG: Final = logging.getLogger("remit.evidence")
 EVIDENCE_TRIES: Final = 200

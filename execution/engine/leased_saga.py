@@ -36,14 +36,14 @@ from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
-from execution.store._deferred import write_then_check
-from execution.store._jobs import UnitWork
-from execution.store.acts import OperatorAct
+from execution.store._batches.jobs import UnitWork
+from execution.store._commands.acts import OperatorAct
+from execution.store._commands.registry import load_saga
+from execution.store._commands.units import apply_unit
+from execution.store._sql.deferred import write_then_check
+from execution.store._sql.locking import Locks, unit_locks
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale, StoreError
-from execution.store.locking import Locks, unit_locks
-from execution.store.registry import load_saga
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 T = TypeVar("T")

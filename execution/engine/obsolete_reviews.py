@@ -7,7 +7,8 @@ from execution.core.next_action import close_reviews
 from execution.core.states import EffectClass, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
-from execution.store import _object_history, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 
 
@@ -18,7 +19,7 @@ async def closing_obsolete_reviews(env: WorkerContext, saga: SagaState) -> list[
         return []
 
     def in_review(conn: Connection) -> list[SagaState]:
-        ended = _object_history.ended_in_review(conn, root.tenant, root.workflow_id)
+        ended = object_history.ended_in_review(conn, root.tenant, root.workflow_id)
         return [registry.load_saga(conn, root_id) for root_id in ended]
 
     drafts = []

@@ -57,12 +57,12 @@ from execution.engine.rulings import apply_ruling
 from execution.engine.throttle import SystemPaused
 from execution.policy._schedules import approved_until_ms
 from execution.policy.fence import command_scopes
-from execution.store import authority
-from execution.store._jobs import PrefetchingWork
+from execution.store._access import authority
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands.registry import load_saga_if
+from execution.store._commands.units import FREEZING, HOLDING
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, LocksHeld, Stale
-from execution.store.registry import load_saga_if
-from execution.store.units import FREEZING, HOLDING
 from execution.tracing import work_span
 
 _ROLLBACK_MS: Final = 3_600_000

@@ -24,12 +24,12 @@ from execution.core.states import CommandKind, CompensationState, EffectClass, P
 from execution.core.unit_of_work import Authorization
 from execution.policy import signed_acts as acts
 from execution.policy.fence import command_scopes
-from execution.store import registry
-from execution.store.acts import OperatorAct, acts_on_subject
+from execution.store._commands import registry
+from execution.store._commands.acts import OperatorAct, acts_on_subject
+from execution.store._commands.units import FREEZING
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused
 from execution.store.incarnation import expiry_clock_ms
-from execution.store.units import FREEZING
 
 if TYPE_CHECKING:  # commands that only read a status import this module
     from execution.engine.leased_saga import LeasedSaga, WorkerContext

@@ -42,13 +42,17 @@ from execution.policy.approvers import (
     rule_name,
     withdrawal_queries,
 )
-from execution.store import _object_history, _tool_calls, acts, authority, registry, rule_usage
-from execution.store._jobs import PrefetchingWork
-from execution.store._read_ahead import prefetched
-from execution.store._turns import overtaken_by
+from execution.store._access import authority
+from execution.store._approvals import rule_usage
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._batches.read_ahead import prefetched
+from execution.store._commands import acts, registry
+from execution.store._commands.turns import overtaken_by
+from execution.store._objects import history as object_history
+from execution.store._objects import tool_calls
+from execution.store._sql.statements import fetch_each
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
-from execution.store.statements import fetch_each
 
 REJECTION_MS: Final = 30 * 86_400_000
 """How long a rejection keeps rules from approving the same agent's calls of a wrapped tool."""
@@ -125,7 +129,7 @@ def _expected_queries(drive: LeasedSaga, began_ms: Callable[[], int], conn: Conn
     terms = authority.details_and_risk_query(conn, root.command_id, root.decision_id)
     fetch_each(conn, [terms, *(rule_usage.rule_lifetime_query(conn, rule_id, REVOKE) for rule_id in rule_ids)])
     if rule_ids:
-        _object_history.was_another_stopped(conn, root, 0)
+        object_history.was_another_stopped(conn, root, 0)
         _may_be_retry(conn, root, began_ms())
 
 
@@ -242,21 +246,21 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
         return "Approval rules do not apply after an approval was withdrawn or became invalid."
     root, since_ms = saga.root, 0
     if root.repeat_of is not None:  # a person must have approved any success that followed a stop
-        since_ms = _object_history.last_success_ms(conn, root.tenant, root.workflow_id)
-    if _object_history.was_another_stopped(conn, root, since_ms):
+        since_ms = object_history.last_success_ms(conn, root.tenant, root.workflow_id)
+    if object_history.was_another_stopped(conn, root, since_ms):
         return "Approval rules do not apply because an operator stopped an earlier proposal for this object."
     return None
 
 
 def _may_be_retry(conn: Connection, root: Command, now_ms: int) -> str | None:
     """Without a business key, a reworded retry is a new command. Only a person can recognize it."""
-    if _tool_calls.was_in_rejected_plan(conn, root, since_ms=now_ms - REJECTION_MS):
+    if tool_calls.was_in_rejected_plan(conn, root, since_ms=now_ms - REJECTION_MS):
         return "Approval rules do not apply, because a plan with such a call was rejected."
     if not parse_params(root.params)["plan"].get("by_arguments"):
         return None
-    if _tool_calls.has_unknown_outcome(conn, root, now_ms):
+    if tool_calls.has_unknown_outcome(conn, root, now_ms):
         return "Approval rules do not apply while an earlier call of this tool has an unknown outcome."
-    if _tool_calls.was_last_rejected(conn, root, since_ms=now_ms - REJECTION_MS):
+    if tool_calls.was_last_rejected(conn, root, since_ms=now_ms - REJECTION_MS):
         return "Approval rules do not apply after a rejection, until a person approves a call of this tool."
     if root.repeat_of is not None and has_tool_error(registry.load_saga(conn, root.repeat_of)):
         return "Approval rules do not repeat a call that returned an error, because it may have had an effect."

@@ -32,12 +32,13 @@ from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
-from execution.store import outbox, pauses
-from execution.store._idle_poll import IdlePoll
-from execution.store._jobs import PrefetchingWork
+from execution.store._batches.idle_poll import IdlePoll
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import outbox
+from execution.store._commands.registry import due_roots, steps_waiting_for_window
+from execution.store._fleet import pauses
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from execution.store.registry import due_roots, steps_waiting_for_window
 from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.worker")

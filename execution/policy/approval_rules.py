@@ -23,7 +23,8 @@ from execution.policy import signed_acts
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
 from execution.policy._rule_folders import is_under
 from execution.policy.approvers import Approvers, eligible_approvers, is_forbidden_self_approval, proposers
-from execution.store import _rule_totals, acts, rule_usage
+from execution.store._approvals import rule_totals, rule_usage
+from execution.store._commands import acts
 from execution.store.connection import Connection, Statement
 
 ADD: Final = "rule add"
@@ -227,13 +228,13 @@ class ApprovalRule:
     def _usage_from_totals(self, conn: Connection, now_ms: int) -> tuple[RuleUsage, bool]:
         """Like `usage`, but from the running totals. Also return whether `is_within_budget` should update them."""
         amount_of = None if self.terms.amount is None else self.counted_amount
-        read = _rule_totals.read_usage(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
+        read = rule_totals.read_usage(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
         return RuleUsage(count=read.commands, amount=read.amount, reserved=read.reserved), read.is_far_behind
 
     def is_within_budget(self, conn: Connection, now_ms: int) -> bool:
         """Like `allows(usage())` but from the running totals, which it may update. Only for a signed rule."""
         amount_of = None if self.terms.amount is None else self.counted_amount
-        count, amount = _rule_totals.budget_used(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
+        count, amount = rule_totals.budget_used(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
         return self.allows(RuleUsage(count=count, amount=amount, reserved=Decimal()))
 
     def queries(self, conn: Connection, now_ms: int) -> list[Statement]:
@@ -241,7 +242,7 @@ class ApprovalRule:
         rule_id, since_ms = self.act.act_id, now_ms - self.terms.period_s * 1000
         return [
             rule_usage.rule_lifetime_query(conn, rule_id, REVOKE),
-            _rule_totals.budget_used_query(conn, rule_id, since_ms, with_amounts=self.terms.amount is not None),
+            rule_totals.budget_used_query(conn, rule_id, since_ms, with_amounts=self.terms.amount is not None),
         ]
 
     def allows(self, usage: RuleUsage) -> bool:

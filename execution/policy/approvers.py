@@ -33,9 +33,9 @@ from execution.core.events import FactType, canonical
 from execution.core.states import ApprovalState, EffectClass
 from execution.core.unit_of_work import Fence
 from execution.policy.risk import RiskMinimum
+from execution.store._commands.journal import chain_queries, events_of_types, verify_chain
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
-from execution.store.journal import chain_queries, events_of_types, verify_chain
 
 _LOG: Final = logging.getLogger("remit.approvers")
 _BUILT_IN_INTENTS: Final = {

@@ -16,10 +16,11 @@ from execution.core.events import canonical
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.policy.fence import hold_scope
-from execution.store import authority, registry
-from execution.store.acts import OperatorAct, newest_ms, recent_with_verbs, record
+from execution.store._access import authority
+from execution.store._commands import registry
+from execution.store._commands.acts import OperatorAct, newest_ms, recent_with_verbs, record
+from execution.store._commands.units import FREEZING
 from execution.store.connection import Connection
-from execution.store.units import FREEZING
 from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.restraints")

@@ -7,7 +7,8 @@ from typing import Final
 
 from capabilities.issuer import RiskClass
 from execution.proposal import Proposer
-from execution.store import acts, authority
+from execution.store._access import authority
+from execution.store._commands import acts
 from execution.store.connection import Connection
 
 

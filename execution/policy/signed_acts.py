@@ -17,7 +17,7 @@ from execution.core.duplicates import duplicates_as_facts
 from execution.core.events import canonical
 from execution.core.states import Verdict
 from execution.policy.approvers import Approvers
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 
 RULE: Final = "review rule"
 """The verb of a ruling."""

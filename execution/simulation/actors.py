@@ -29,7 +29,8 @@ from execution.simulation.scenario import (
 )
 from execution.simulation.seeded_machine import EPOCH_MS, seeded_random
 from execution.simulation.withdrawals import is_publication, withdraw
-from execution.store import authority, registry
+from execution.store._access import authority
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.views.status import build_status

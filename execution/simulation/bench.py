@@ -7,11 +7,12 @@ from typing import Any, TypeVar
 
 from execution.simulation.scenario import IMAGE
 from execution.simulation.seeded_machine import EPOCH_MS
-from execution.store import artifacts, schema
+from execution.store import schema
+from execution.store._commands import artifacts
+from execution.store._drivers.engine import READING
+from execution.store._sql.statements import CompiledQuery
 from execution.store.connection import Connection
-from execution.store.engine import READING
 from execution.store.opening import open_store
-from execution.store.statements import CompiledQuery
 
 T = TypeVar("T")
 

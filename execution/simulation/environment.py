@@ -37,7 +37,7 @@ from execution.simulation.next_release import next_release
 from execution.simulation.participants import AuditActor, CallerActors
 from execution.simulation.scenario import BLOG, SHOP, FaultAction, Scenario, WorldKind
 from execution.simulation.seeded_machine import EPOCH_MS, SeededIds, VirtualClock, VirtualWallClock, seeded_random
-from execution.store import authority
+from execution.store._access import authority
 
 SETTINGS: Final = EngineSettings(
     lease_s=10.0,

@@ -23,7 +23,7 @@ from execution.simulation.operators import APPROVERS
 from execution.simulation.participants import AuditActor
 from execution.simulation.participants import SimulatedGateway as SimulatedGateway
 from execution.simulation.seeded_machine import SeededJitter, VirtualClock, seeded_random
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.views.status import StatusReader

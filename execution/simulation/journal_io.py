@@ -15,9 +15,9 @@ from typing import Final, Protocol
 
 from execution.core.unit_of_work import CommitUnit
 from execution.simulation.loop import SimulatedProcess, VirtualLoop
-from execution.store.batch import BatchWriter, StoreJob
+from execution.store._batches.batch import BatchWriter, StoreJob
+from execution.store._batches.executors import run_batch
 from execution.store.errors import StoreUnavailable, UnknownCommit
-from execution.store.executors import run_batch
 from execution.store.writer import Store
 
 SLOW_S: Final = 3.0
@@ -49,7 +49,7 @@ class CommitObserver(Protocol):
 
 
 class SimulatedDisk:
-    """An executor (`execution.store.executors.Executor`) of one process."""
+    """An executor (`execution.store._batches.executors.Executor`) of one process."""
 
     def __init__(
         self,

@@ -26,9 +26,9 @@ from execution.simulation.environment import ScheduleEnvironment
 from execution.simulation.participants import CallerActors
 from execution.simulation.scenario import ApprovalBehaviour, FaultAction, RulingBehaviour, ScheduledFault
 from execution.simulation.seeded_machine import seeded_random
-from execution.store.acts import OperatorAct, newest_ms, record
+from execution.store._commands.acts import OperatorAct, newest_ms, record
+from execution.store._commands.registry import load_saga_if
 from execution.store.connection import Connection
-from execution.store.registry import load_saga_if
 
 OPERATOR: Final = "op:ann"
 SECOND: Final = "op:ben"

@@ -27,7 +27,7 @@ from execution.simulation.invariants.liveness import OVERDUE_MS
 from execution.simulation.loop import Deadlock, TooManySteps
 from execution.simulation.monitors.witness import Invariant, Violation
 from execution.simulation.scenario import Scenario
-from execution.store import journal
+from execution.store._commands import journal
 from execution.store.connection import Connection
 
 LOOK_S: Final = 5.0

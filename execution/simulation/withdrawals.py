@@ -17,7 +17,7 @@ from execution.simulation.environment import ScheduleEnvironment
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.network import RecordedEffect
 from execution.simulation.scenario import TENANT
-from execution.store import registry
+from execution.store._commands import registry
 
 WITHDRAWER: Final = "op:cat"
 """The operator who requests withdrawals. Others must approve them."""

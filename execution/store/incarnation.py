@@ -34,12 +34,14 @@ from sqlalchemy import Connection, insert, select, update
 
 from _remit import _platform
 from capabilities.keyfile import sync_to_disk
-from execution.store import history, periodic_jobs, schema
-from execution.store.engine import FILE_MODE, READING, database_path
+from execution.store import schema
+from execution.store._commands.journal import last_position
+from execution.store._drivers import history
+from execution.store._drivers.engine import FILE_MODE, READING, database_path
+from execution.store._drivers.high_water import HighWaterFile, HighWaterRecord
+from execution.store._fleet import periodic_jobs
+from execution.store._sql.statements import CompiledQuery
 from execution.store.errors import StoreUnavailable
-from execution.store.high_water import HighWaterFile, HighWaterRecord
-from execution.store.journal import last_position
-from execution.store.statements import CompiledQuery
 from execution.store.writer import Store
 
 SIDE_BYTES_MAX: Final = 4096

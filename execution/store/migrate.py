@@ -14,9 +14,9 @@ from alembic.config import Config
 from sqlalchemy import Connection, inspect
 from sqlalchemy.exc import DatabaseError
 
-from execution.store import _own_schema
-from execution.store.driver_errors import to_store_error
-from execution.store.engine import OURS, database_url, display_name, writer_engine
+from execution.store._drivers import own_schema
+from execution.store._drivers.engine import OURS, database_url, display_name, writer_engine
+from execution.store._sql.driver_errors import to_store_error
 from execution.store.errors import StoreTooNew
 from execution.store.opening import (
     HEAD,
@@ -83,7 +83,7 @@ def _migratable_version(conn: Connection) -> str | None:
     if not tables:
         return None
     if not tables >= OURS:
-        raise _own_schema.occupied_error(conn)
+        raise own_schema.occupied_error(conn)
     version = stored_version(conn)
     if version not in REVISIONS:
         raise StoreTooNew(f"the database has schema {version}, which this release does not know", NEWER)

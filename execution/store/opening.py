@@ -13,11 +13,12 @@ from typing import Final, TypeVar
 from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, String, Table, inspect, select, text
 from sqlalchemy.exc import DatabaseError
 
-from execution.store import _own_schema, schema
-from execution.store._concurrent_executor import ConcurrentExecutor
-from execution.store._pool import POOL_SIZE_DEFAULT, pool_of
-from execution.store.driver_errors import not_writable_error, to_store_error, unwritable_file
-from execution.store.engine import (
+from execution.store import schema
+from execution.store._batches.concurrent_executor import ConcurrentExecutor
+from execution.store._batches.executors import Executor, ThreadExecutor
+from execution.store._batches.readers import ReaderPool
+from execution.store._drivers import own_schema
+from execution.store._drivers.engine import (
     OURS,
     database_path,
     database_url,
@@ -26,10 +27,10 @@ from execution.store.engine import (
     reader_engine,
     writer_engine,
 )
+from execution.store._drivers.pool import POOL_SIZE_DEFAULT, pool_of
+from execution.store._sql.driver_errors import not_writable_error, to_store_error, unwritable_file
 from execution.store.errors import StoreError, StoreTooNew, StoreTooOld, StoreUnusable
-from execution.store.executors import Executor, ThreadExecutor
 from execution.store.incarnation import is_lost
-from execution.store.readers import ReaderPool
 from execution.store.writer import Store
 
 T = TypeVar("T")
@@ -39,7 +40,7 @@ HEAD: Final = REVISIONS[-1]
 _OLDER_ARCHIVES: Final = ("0013", "0014", "0015")
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
-"""Versions that keep every release from opening a journal during and after a move (`execution.store.transfer`)."""
+"""Versions that keep every release from opening a journal during and after a move (`_maintenance.transfer`)."""
 VERSION_TABLE: Final = Table(
     "alembic_version",
     MetaData(),
@@ -79,10 +80,10 @@ def open_store(
     engine, is_sqlite = writer_engine(url, pool_size), url.get_backend_name() == "sqlite"
     try:
         with engine.connect() if is_sqlite else pool_of(engine).borrow() as conn, conn.begin():
-            _own_schema.hide_other_schemas(conn)
+            own_schema.hide_other_schemas(conn)
             if not create and not inspect(conn).get_table_names():
                 raise StoreUnusable(
-                    f"{_own_schema.describe_location(conn, display_name(url))} contains no journal", _EMPTY
+                    f"{own_schema.describe_location(conn, display_name(url))} contains no journal", _EMPTY
                 )
             if extend or not _is_older_archive(conn):
                 prepare_schema(conn)
@@ -127,17 +128,17 @@ def prepare_schema(conn: Connection) -> None:
         conn.execute(schema.AUTHORITY.insert().values(id=1, revision=0))
         return
     if not tables >= OURS:
-        raise _own_schema.occupied_error(conn)
+        raise own_schema.occupied_error(conn)
     _check_version(conn)
 
 
 def lock_schema(conn: Connection) -> None:
     """Keep other processes from creating or migrating tables, and hide other schemas, until the transaction ends."""
     if conn.dialect.name == "postgresql":
-        from execution.store.postgresql import without_timeouts
+        from execution.store._drivers.postgresql import without_timeouts
 
         without_timeouts(conn)
-        _own_schema.hide_other_schemas(conn)
+        own_schema.hide_other_schemas(conn)
         conn.execute(text("SET LOCAL idle_in_transaction_session_timeout = '30s'"))
         conn.execute(text("SELECT pg_advisory_xact_lock(:key)"), {"key": _CREATION_LOCK})
 
@@ -161,7 +162,7 @@ async def read_without_migrating(target: str | Path, work: Callable[[Connection]
         return None
 
     def run_read_only(conn: Connection) -> T:
-        _own_schema.hide_other_schemas(conn)
+        own_schema.hide_other_schemas(conn)
         return work(conn)
 
     engine = reader_engine(url)

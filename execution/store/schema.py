@@ -191,7 +191,7 @@ LEAVES: Final = Table(
     Column("block", BigInteger, primary_key=True, autoincrement=False),
     Column("packed", LargeBinary, nullable=False),
 )
-"""The hashes of archived events, by their positions (`execution.store.leaves`)."""
+"""The hashes of archived events, by their positions (`execution.store._commands.leaves`)."""
 
 ATTEMPTS: Final = Table(
     "attempts",
@@ -248,7 +248,7 @@ RULE_CHANGES: Final = Table(
     _text("approval_id"),
     Index("ix_rule_changes_approval", "approval_id"),
 )
-"""With the next two tables, the running totals of approval rules (`execution.store._rule_totals`)."""
+"""With the next two tables, the running totals of approval rules (`execution.store._approvals.rule_totals`)."""
 RULE_CHANGES.add_is_dependent_on(APPROVALS)
 event.listen(RULE_CHANGES, "after_create", _rule_triggers.create_triggers)
 
@@ -530,7 +530,7 @@ INVITATIONS: Final = Table(
 HOST_MARKS: Final = Table(
     "host_marks", METADATA, Column("host", Text, primary_key=True), _int("serial"), _int("worked_ms")
 )
-"""A counter for each home, which the home also keeps on its own disk (`execution.store.high_water`)."""
+"""A counter for each home, which the home also keeps on its own disk (`execution.store._drivers.high_water`)."""
 
 ERASURES: Final = Table(
     "erasures",
@@ -539,7 +539,7 @@ ERASURES: Final = Table(
     _int("at_ms"),
     PrimaryKeyConstraint("sha256", "at_ms"),
 )
-"""Carries the erasure list from one host to the others (`execution.store.erased`)."""
+"""Carries the erasure list from one host to the others (`execution.store._maintenance.erased`)."""
 
 REFRESH_TOKENS: Final = Table(
     "refresh_tokens", METADATA, Column("decision_id", Text, primary_key=True), _text("sha256")
@@ -569,4 +569,4 @@ READS: Final = Table(
     Index("ix_reads_recent", "created_at_ms"),
     Index("ix_reads_content", "created_at_ms", **_where("arguments IS NOT NULL")),
 )
-"""Reads of external systems (`execution.store._reads`). They are outside the hash chains."""
+"""Reads of external systems (`execution.store._reads.reads`). They are outside the hash chains."""

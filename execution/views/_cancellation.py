@@ -8,8 +8,8 @@ from execution.core.command import Command
 from execution.core.events import FactType
 from execution.core.verdicts import PERSON
 from execution.policy.restrictions import ITSELF
+from execution.store._commands.journal import events_of_types
 from execution.store.connection import Connection
-from execution.store.journal import events_of_types
 from execution.text.invisible_chars import escape_invisible
 
 

@@ -8,7 +8,7 @@ from execution.admission.history import load_object_state
 from execution.admission.precedence import next_version
 from execution.core.command import parse_params
 from execution.proposal import CommandView
-from execution.store import _object_history
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.views.presenter import Presenter
 
@@ -17,7 +17,7 @@ def with_change_request(conn: Connection, view: CommandView, presenter: Presente
     """Tell the agent how to revise, unless a later proposal exists. `revised_by` names the version argument."""
     root = presenter.saga.root
     order = root.object_version, root.created_at_ms
-    if (_object_history.highest_version(conn, root.tenant, root.workflow_id) or order) > order:
+    if (object_history.highest_version(conn, root.tenant, root.workflow_id) or order) > order:
         return replace(view, say_to_user=f"{view.say_to_user} It has been proposed again since.")
     version = None
     if parse_params(root.params or "{}").get("plan", {}).get("by_arguments"):

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from execution.admission.history import load_object_state
 from execution.catalog import Catalog
 from execution.core.command import SagaState
-from execution.store._same_object import overwritten_among
-from execution.store._targets import replaced_by
+from execution.store._objects.same_object import overwritten_among
+from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
 from execution.views._read_back import changed_nothing, was_stored_differently
 from execution.views.messages import presenter_of

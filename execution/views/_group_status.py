@@ -23,7 +23,7 @@ from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.views._change_lists import plan_sum
 from execution.views._connector_status import is_connector_call

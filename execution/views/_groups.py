@@ -33,9 +33,9 @@ from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
 from execution.engine._group_preview import DIFF, Preview
 from execution.proposal import CallView, GroupView
-from execution.store import registry
-from execution.store._groups import load_documents
-from execution.store._undone import undone_by
+from execution.store._commands import registry
+from execution.store._commands.groups import load_documents
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views._change_lists import is_undo, signed_changes
 from execution.views._readiness import wait_notes

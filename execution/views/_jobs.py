@@ -7,11 +7,11 @@ from typing import Final
 from execution.core._groups import GROUP_KIND, LINK, is_group, listed_calls, progress_of
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import Blocker
-from execution.store import registry
-from execution.store._attachments import readable_params
+from execution.store._commands import registry
+from execution.store._commands.attachments import readable_params
+from execution.store._commands.registry import PageCursor
+from execution.store._objects.search import SearchCandidate, candidates
 from execution.store.connection import Connection
-from execution.store.registry import PageCursor
-from execution.store.search import SearchCandidate, candidates
 from execution.views.search import SCANNED_MAX, SearchCriteria, search_words, searchable_text
 from execution.views.summary import summarize_saga
 

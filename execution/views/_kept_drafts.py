@@ -7,7 +7,8 @@ from typing import Final
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.kinds import DRAFT_KEPT
 from execution.core.states import State
-from execution.store import _object_history, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 
 _EARLIER_MAX: Final = 10
@@ -26,7 +27,7 @@ def kept_draft_note(saga: SagaState) -> str:
 
 def earlier_kept_drafts(conn: Connection, root: Command) -> tuple[str, ...]:
     """Return the notes about the drafts that were kept since the article's last successful command."""
-    roots = _object_history.roots_since_success(conn, root.tenant, root.workflow_id)
+    roots = object_history.roots_since_success(conn, root.tenant, root.workflow_id)
     since_ms = max((each.created_at_ms for each in roots if each.state is State.SUCCESS), default=0)
     ended = [each for each in roots if each.ending and each.created_at_ms > since_ms]
     latest = sorted(ended, key=lambda each: each.created_at_ms)[-_EARLIER_MAX:]

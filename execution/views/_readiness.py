@@ -26,9 +26,9 @@ from execution.core._undo_order import UNDO_FIRST
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind, State
 from execution.proposal import CommandView, SystemMessage
-from execution.store import registry
-from execution.store._readiness import load_observation
-from execution.store._undone import undone_by
+from execution.store._approvals.readiness import load_observation
+from execution.store._commands import registry
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views._change_lists import signed_changes
 from execution.views._connector_status import is_connector_call

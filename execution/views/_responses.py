@@ -17,7 +17,7 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.identity import BusinessKey, marker
 from execution.core.states import CommandKind, CompensationState, State
 from execution.proposal import SystemMessage
-from execution.store import _attachments, artifacts
+from execution.store._commands import artifacts, attachments
 from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
 
@@ -28,7 +28,7 @@ def step_results(conn: Connection, saga: SagaState) -> dict[str, dict[str, Any]]
     """Return the results of a custom intent's steps by name, except those that were compensated or erased."""
     if not _is_custom_intent_saga(saga):
         return {}
-    newest, results = _attachments.newest_digests(conn, saga.root.command_id), {}
+    newest, results = attachments.newest_digests(conn, saga.root.command_id), {}
     for row in saga.members:
         stands = row.state is State.SUCCESS and row.compensation_state is not CompensationState.DONE
         if row.kind is CommandKind.STEP and row.receipt and (stands or row.is_pending):
@@ -72,7 +72,7 @@ def system_messages(conn: Connection, saga: SagaState) -> tuple[SystemMessage, .
         return (SystemMessage(step=step, code="tool_error", text=text),) if text else ()
     unsuccessful = [row for row in saga.members if row.state is not State.SUCCESS]
     newest = (
-        _attachments.newest_digests(conn, saga.root.command_id) if unsuccessful and _is_custom_intent_saga(saga) else {}
+        attachments.newest_digests(conn, saga.root.command_id) if unsuccessful and _is_custom_intent_saga(saga) else {}
     )
     return tuple(dict.fromkeys(message for row in unsuccessful for message in _step_messages(conn, row, newest)))
 

@@ -10,8 +10,8 @@ from execution.core._groups import is_group
 from execution.core._objects import is_title_hash, objects_of
 from execution.core.command import Command, SagaState
 from execution.proposal import CommandView
-from execution.store import registry
-from execution.store._same_object import overwritten_among, unfinished_on_same_object
+from execution.store._commands import registry
+from execution.store._objects.same_object import overwritten_among, unfinished_on_same_object
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 

@@ -9,9 +9,9 @@ from execution.core._order import WriteOrder, held_after
 from execution.core.command import SagaState
 from execution.core.states import Blocker
 from execution.proposal import CommandView
-from execution.store import _turns
+from execution.store._commands import turns
+from execution.store._commands.registry import load_saga
 from execution.store.connection import Connection
-from execution.store.registry import load_saga
 from execution.views.messages import next_action, poll_after_s
 
 _OPERATOR_ENDS = {
@@ -28,7 +28,7 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
     order = catalog.write_order(saga.root)
     if view.state != Blocker.AWAITING_TURN or view.waiting_for is None or order is WriteOrder.PARALLEL:
         return view
-    ahead = _turns.read_line(conn, saga.root, order).ahead
+    ahead = turns.read_line(conn, saga.root, order).ahead
     if not ahead:
         return view
     first = load_saga(conn, ahead[0]).root

@@ -13,9 +13,9 @@ from execution.core._undo import undoes
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import State
 from execution.proposal import CommandView
-from execution.store import registry
-from execution.store._saved_values import load_saved_values
-from execution.store._undone import undone_by
+from execution.store._commands import registry
+from execution.store._commands.saved_values import load_saved_values
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views.titles import UNDO_PREFIX, quoted_title
 

@@ -16,7 +16,7 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.events import FactType
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
 from execution.proposal import IntakeRefused
-from execution.store import journal
+from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text._article_advice import NOT_A_DRAFT
 from execution.views._kept_drafts import kept_draft_note

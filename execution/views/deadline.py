@@ -13,7 +13,7 @@ from execution.core._schedules import long_schedule_of, request_deadline_ms
 from execution.core.command import Approval, SagaState
 from execution.core.states import EffectClass
 from execution.engine.reauthorization import load_authorizations
-from execution.store import authority
+from execution.store._access import authority
 from execution.store.connection import Connection
 
 

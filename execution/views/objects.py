@@ -15,7 +15,9 @@ from execution.catalog import Catalog
 from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import ApprovalState, Blocker
-from execution.store import _object_history, objects, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
+from execution.store._objects import objects
 from execution.store.connection import Connection
 from execution.views.articles import CACHE_UNKNOWN, step_caveats
 from execution.views.outages import waiting_for_system
@@ -76,14 +78,14 @@ def article_state_of(conn: Connection, known: SagaState, standing: ObjectState |
     if known.root.object_kind != ARTICLE:
         return None
     if standing is None:
-        return _unpublished_state(_object_history.unfinished_roots(conn, known.root.tenant, known.root.workflow_id))
+        return _unpublished_state(object_history.unfinished_roots(conn, known.root.tenant, known.root.workflow_id))
     same = standing.root_id == known.root.command_id
     return _published_state(standing, known if same else registry.load_saga(conn, standing.root_id))
 
 
 def _article_view(conn: Connection, catalog: Catalog, tenant: str, site: str, object_id: str) -> ArticleView:
     workflow = workflow_id(tenant, ARTICLE, site, object_id)
-    roots = sorted(_object_history.unfinished_roots(conn, tenant, workflow), key=lambda root: root.command_id)
+    roots = sorted(object_history.unfinished_roots(conn, tenant, workflow), key=lambda root: root.command_id)
     standing = load_object_state(conn, tenant, workflow)
     saga = None if standing is None else registry.load_saga(conn, standing.root_id)
     pivot = None if saga is None else summarize_saga(saga, None, standing).pivot

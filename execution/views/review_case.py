@@ -22,7 +22,7 @@ from execution.core.verdicts import describe_review, describe_verdict
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
 from execution.proposal import SystemMessage
-from execution.store import journal, registry
+from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.timestamps import format_timestamp

@@ -10,11 +10,12 @@ from typing import Final
 
 from execution.core.command import Command
 from execution.core.states import State
-from execution.store import _object_history, registry
-from execution.store._attachments import readable_params
+from execution.store._commands import registry
+from execution.store._commands.attachments import readable_params
+from execution.store._commands.registry import PageCursor
+from execution.store._objects import history as object_history
+from execution.store._objects.search import OPEN, SearchCandidate, candidates, exact_matches
 from execution.store.connection import Connection
-from execution.store.registry import PageCursor
-from execution.store.search import OPEN, SearchCandidate, candidates, exact_matches
 from execution.views.summary import summarize_saga
 
 SCANNED_MAX: Final = 10_000
@@ -98,7 +99,7 @@ def _matches_status(conn: Connection, row: SearchCandidate, wanted: SearchCriter
     if wanted.visible is not None and not wanted.visible(registry.find(conn, row.command_id)):
         return False
     if wanted.latest_only:
-        newest = _object_history.newest_root(conn, row.tenant, row.workflow_id)
+        newest = object_history.newest_root(conn, row.tenant, row.workflow_id)
         if newest is None or newest.command_id != row.command_id:
             return False
     if not wanted.state:

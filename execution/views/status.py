@@ -44,9 +44,10 @@ from execution.proposal import (
     StepView,
     WaitingFor,
 )
-from execution.store import _attachments, _object_history, registry
-from execution.store._jobs import PrefetchingWork
-from execution.store._targets import replaced_by
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import attachments, registry
+from execution.store._objects import history as object_history
+from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
 from execution.store.writer import Store
@@ -91,7 +92,7 @@ class StatusReader:
 
         def prefetch_saga(conn: Connection) -> None:
             registry.find(conn, command_id)
-            _attachments.newest_digests(conn, command_id)
+            attachments.newest_digests(conn, command_id)
             installation_of(conn)
             registry.load_saga(conn, command_id)
 
@@ -199,7 +200,7 @@ def _lock_ends_soon(conn: Connection, root: Command) -> bool:
     """Whether a revision waits only for the versions that it superseded to be compensated, which needs no person."""
     if any(raised.address for raised in read_blockers(conn, root).values()):
         return False
-    roots = _object_history.unfinished_roots(conn, root.tenant, root.workflow_id)
+    roots = object_history.unfinished_roots(conn, root.tenant, root.workflow_id)
     return all(
         other.ending is not None
         and Blocker.HELD not in other.blocked_by

@@ -15,7 +15,7 @@ from execution.core.states import Blocker
 from execution.policy.approvers import describe_awaited_approvers
 from execution.ports import Ports
 from execution.proposal import NOBODY, WaitingFor
-from execution.store import journal
+from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from execution.views.outages import waiting_for_system

@@ -11,11 +11,11 @@ from itertools import chain
 from typing import Final
 
 from execution.proposal import CommandView
-from execution.store import pending as questions
-from execution.store import registry
+from execution.store._approvals import pending as questions
+from execution.store._approvals.pending import APPROVAL, ApprovalFilter, PendingGroup, ReviewItem
+from execution.store._commands import registry
+from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
-from execution.store.pending import APPROVAL, ApprovalFilter, PendingGroup, ReviewItem
-from execution.store.registry import RootFilter
 from server.console.pending import LISTED_MAX, OVERDUE_MS
 from server.installation import Installation
 from server.jobs.digest import ALIKE_SHOWN

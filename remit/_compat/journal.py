@@ -11,14 +11,14 @@ from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import JournalEvent
 from execution.core.states import TERMINAL, AttemptSettlement
 from execution.store import schema
-from execution.store.authority import FROZEN_ALL, Grant
+from execution.store._access.authority import FROZEN_ALL, Grant
+from execution.store._access.refusals import RefusedProposal
+from execution.store._commands.journal import E, _select_events, last_position
+from execution.store._commands.registry import PAGE_MAX, ROOTS, C, ResourceLock, _select_locks, _select_rows
+from execution.store._sql.rows import ATTEMPT, COMMAND, load_event
+from execution.store._sql.statements import CompiledQuery
 from execution.store.connection import Connection
-from execution.store.journal import E, _select_events, last_position
-from execution.store.refusals import RefusedProposal
-from execution.store.registry import PAGE_MAX, ROOTS, C, ResourceLock, _select_locks, _select_rows
-from execution.store.rows import ATTEMPT, COMMAND, load_event
 from execution.store.schema import ERASURES, HOST_MARKS, INTENT_FILES, METADATA, RATE_LIMITS, REFRESH_TOKENS, WORKERS
-from execution.store.statements import CompiledQuery
 
 INDEXES: Final[dict[str, str]] = {}
 _LOCKED_ROOTS: Final = CompiledQuery(

@@ -16,8 +16,8 @@ from execution.core.command import Command
 from execution.core.identity import BusinessKey, resource_name
 from execution.core.windows import ActiveFreeze
 from execution.proposal import CommandView, Proposal, Proposer
-from execution.store.authority import StoredDecision
-from execution.store.usage import QuotaUsage
+from execution.store._access.authority import StoredDecision
+from execution.store._access.usage import QuotaUsage
 from server.agent_api import request
 from server.agent_api.arguments import ProposeProvisioning, ProposePublish
 from server.agent_api.callers import Caller

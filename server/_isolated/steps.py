@@ -22,7 +22,8 @@ import tomlkit
 from _remit import _files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from capabilities.keys import generate_operator_key, save_private_key
-from execution.store import _snapshot, authority
+from execution.store._access import authority
+from execution.store._maintenance import snapshot
 from execution.store.errors import StoreError
 from server._isolated import checks
 from server.admin import _backup, _invitations, _operator_config, key_rotation
@@ -55,7 +56,7 @@ def inspect_home(home: Path) -> dict[str, str]:
     config = load_config(home)
     if config.uses_postgresql:
         raise CommandFailed("sqlite_required", "The journal is in PostgreSQL.", "Use `remit export-home` instead.")
-    if _snapshot.is_open_elsewhere(config.database):
+    if snapshot.is_open_elsewhere(config.database):
         fix = "Stop `remit up`, or run `remit service uninstall` without sudo."
         raise CommandFailed("already_running", f"Remit is running in {home}.", fix)
     if problems := list(checks.obstacles(config)):

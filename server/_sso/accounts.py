@@ -15,7 +15,7 @@ from typing import Any, Final
 from anyascii import anyascii
 
 from adapters._openid import Account
-from execution.store import _people
+from execution.store._access import people
 from execution.store.connection import Connection
 from server._agent_owners import agent_of
 from server._sso.provider import load_refresh_token, save_refresh_token, sso_of
@@ -58,8 +58,8 @@ async def load_used_names(at: Installation) -> UsedNames:
     """Read the names of all agents and removed people."""
 
     def read_journal(conn: Connection) -> UsedNames:
-        agents = {agent_of(decision) for decision in _people.all_decisions(conn, at.tenant)}
-        return UsedNames(agents=agents, removed_people={each.name for each in _people.removals(conn)})
+        agents = {agent_of(decision) for decision in people.all_decisions(conn, at.tenant)}
+        return UsedNames(agents=agents, removed_people={each.name for each in people.removals(conn)})
 
     return await at.store.read(read_journal)
 

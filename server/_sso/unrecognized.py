@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from execution.store import _people
+from execution.store._access import people
 from server.configuration._sso.memberships import read_memberships
 from server.configuration._sso_sections import SsoSection
 from server.configuration.loader import Config, load_config
@@ -56,7 +56,7 @@ def find_unrecognized(config: Config, removed: Collection[str]) -> Unrecognized:
 
 async def load_unrecognized(at: Installation) -> Unrecognized:
     """Like `find_unrecognized`, with the journal's removals and remit.toml as it is now."""
-    removals = await at.store.read(_people.removals)
+    removals = await at.store.read(people.removals)
     return find_unrecognized(load_config(at.config.home), [each.name for each in removals])
 
 

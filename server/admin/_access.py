@@ -15,7 +15,8 @@ from typing import Final
 from capabilities.revocation import RevocationKind, RevocationScope
 from capabilities.token import LIFETIME_S_MAX
 from execution.core.events import canonical
-from execution.store import acts, authority
+from execution.store._access import authority
+from execution.store._commands import acts
 from execution.store.connection import Connection
 from server.admin import tokens
 from server.configuration.loader import load_config

@@ -12,7 +12,7 @@ from typing import Any, Final
 from execution.core._all_changes import DecimalText, count_cut_values, unpack
 from execution.core._changes import Change
 from execution.engine._group_preview import Preview
-from execution.store._groups import load_document
+from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from server.admin._approval_export import _escape_csv_cell
 from server.admin._approval_request import RequestScreen

@@ -14,9 +14,9 @@ from typing import Any, Final
 from execution.core._person import PERSON_PARAMETER, responsible_person
 from execution.core.states import ApprovalState, RejectionReason
 from execution.core.verdicts import PERSON
-from execution.store import registry
-from execution.store._approval_log import decided_page
-from execution.store._attachments import readable_params
+from execution.store._approvals.log import decided_page
+from execution.store._commands import registry
+from execution.store._commands.attachments import readable_params
 from execution.store.connection import Connection
 from execution.text.invisible_chars import escape_invisible
 from server.admin._viewer import ADMINISTRATOR, Viewer

@@ -12,8 +12,10 @@ from execution.core._restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
-from execution.store import _attention, registry, workers
-from execution.store._rechecks import find_recheck, found_change
+from execution.store._approvals import attention
+from execution.store._commands import registry
+from execution.store._fleet import workers
+from execution.store._reads.rechecks import find_recheck, found_change
 from execution.store.connection import Connection
 from execution.views._same_object import notes_for_approver
 from execution.views.titles import command_title
@@ -35,7 +37,7 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
     notes += notes_for_approver(conn, root)
     if not wrapped_tool_name(root.command_type) or _reads_its_objects(saga):
         return tuple(notes)
-    if others := _attention.calls_by_others(conn, root):
+    if others := attention.calls_by_others(conn, root):
         calls = ", ".join(f"{count} by {name.removeprefix('agent:')}" for name, count in sorted(others.items()))
         notes.append(
             f"Other agents share the server {root.object_kind} and have called it since this was proposed ({calls}). "

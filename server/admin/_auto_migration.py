@@ -23,7 +23,7 @@ def migrate_if_needed(config: Config) -> Path | None:
         return None  # opening the journal reports the cause
     if version == HEAD or version not in REVISIONS:
         return None
-    from execution.store._exclusive import migrate_with_backup
+    from execution.store._maintenance.exclusive import migrate_with_backup
     from server.admin.upgrade import check_upgrade, format_counts
 
     if stranded := asyncio.run(check_upgrade(config)).unfinishable_commands:

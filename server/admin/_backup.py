@@ -25,7 +25,7 @@ from pydantic import BaseModel
 
 from _remit import _files, _platform
 from capabilities.keyfile import PRIVATE_MODE, sync_to_disk
-from execution.store import _snapshot, erased
+from execution.store._maintenance import erased, snapshot
 from execution.text.timestamps import format_timestamp
 from server.admin.export_home import _file_settings
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config
@@ -106,7 +106,7 @@ def restore(backup: Path, home: Path, check: Check, *, replace: bool) -> tuple[M
 
 def _move_aside(home: Path, copy: Path, manifest: Manifest) -> Path:
     """Keep what the newer home knows: which content was erased, and that the backup lacks its latest events."""
-    if _snapshot.is_open_elsewhere(home / DATABASE_NAME):
+    if snapshot.is_open_elsewhere(home / DATABASE_NAME):
         fix = "Stop `remit up` and every other Remit process of this home, then run this command again."
         raise CommandFailed("already_running", f"Remit is running in {home}.", fix)
     settings = home / CONFIG_NAME
@@ -134,7 +134,7 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
         copy.mkdir(mode=0o700)
         for path in (path for path in first if path.is_relative_to(home)):
             _copy_file(path, copy / path.relative_to(home))
-        _snapshot.copy_database(config.database, copy / DATABASE_NAME)
+        snapshot.copy_database(config.database, copy / DATABASE_NAME)
         folders, links = [], {}
         for path in _entries(home, home):
             name = path.relative_to(home)
@@ -157,7 +157,7 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
 
 def _entries(folder: Path, home: Path) -> Iterator[Path]:
     for path in sorted(folder.iterdir()):
-        is_side_file = path.name.endswith(_snapshot.SIDE_SUFFIXES) and Path(str(path).rpartition("-")[0]).is_file()
+        is_side_file = path.name.endswith(snapshot.SIDE_SUFFIXES) and Path(str(path).rpartition("-")[0]).is_file()
         if not (is_side_file or path.name == "__pycache__" or (folder == home and path.name in _LEFT_OUT)):
             yield path
             if path.is_dir() and not path.is_symlink():
@@ -166,8 +166,8 @@ def _entries(folder: Path, home: Path) -> Iterator[Path]:
 
 def _copy_file(source: Path, target: Path) -> None:
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if _snapshot.is_database(source):
-        _snapshot.copy_database(source, target)
+    if snapshot.is_database(source):
+        snapshot.copy_database(source, target)
     else:
         shutil.copy(source, target)
 

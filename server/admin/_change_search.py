@@ -14,8 +14,10 @@ from execution.core._undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
 from execution.proposal import CommandView
-from execution.store import _name_index, authority, registry
-from execution.store._name_index import NEWEST, RootRow, Write
+from execution.store._access import authority
+from execution.store._commands import registry
+from execution.store._objects import name_index
+from execution.store._objects.name_index import NEWEST, RootRow, Write
 from execution.store.connection import Connection
 from execution.views._change_lists import PAST, plural
 from execution.views._changed_objects import (
@@ -129,7 +131,7 @@ async def _visible_writes(at: Installation, viewer: Viewer, writes: set[Write]) 
 
 def _unindexed_roots(at: Installation, conn: Connection) -> list[RootRow]:
     last = load_progress(conn, at.tenant, at.clock.now_ms()).last
-    return _name_index.roots_after(conn, at.tenant, last, _UNINDEXED_MAX)
+    return name_index.roots_after(conn, at.tenant, last, _UNINDEXED_MAX)
 
 
 async def _writes_by_name(
@@ -138,7 +140,7 @@ async def _writes_by_name(
     names = names_to_look_up(wanted)
     found: set[Write] = set()
     for name in names:
-        find = partial(_name_index.find, tenant=at.tenant, name=name, before=before, limit=limit)
+        find = partial(name_index.find, tenant=at.tenant, name=name, before=before, limit=limit)
         found.update(await at.store.read(find))
     for write in _writes_before(unindexed, before):
         _, objects = await _load(at, write)
@@ -148,7 +150,7 @@ async def _writes_by_name(
 
 
 async def _writes_by_value(at: Installation, wanted: str, before: str) -> set[Write]:
-    recent = await at.store.read(partial(_name_index.newest_roots, tenant=at.tenant, limit=RECENT_MAX))
+    recent = await at.store.read(partial(name_index.newest_roots, tenant=at.tenant, limit=RECENT_MAX))
     found = set()
     for write in _writes_before(recent, before):
         _, objects = await _load(at, write)

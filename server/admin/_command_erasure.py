@@ -9,8 +9,8 @@ from execution.admin.operations import OperationRefused
 from execution.core._attachments import sealed_digest
 from execution.core._groups import link_of
 from execution.core.command import Command, SagaState
-from execution.store import _attachments, _groups, artifacts, registry
-from execution.store._undone import undos_of
+from execution.store._commands import artifacts, attachments, groups, registry
+from execution.store._objects.undone import undos_of
 from execution.store.connection import Connection
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -40,7 +40,7 @@ class ErasableDocuments:
 def erasable_documents(conn: Connection, saga: SagaState) -> ErasableDocuments:
     """Return what can be erased. Raises CommandFailed if there is nothing, or if Remit still needs it."""
     root = saga.root
-    digests = _attachments.attachment_digests(conn, root.command_id)
+    digests = attachments.attachment_digests(conn, root.command_id)
     if not digests:
         fix = (
             "Set erasable = true in the intent for its future commands. For an article, erase its artifact:// "
@@ -51,11 +51,11 @@ def erasable_documents(conn: Connection, saga: SagaState) -> ErasableDocuments:
     if (link := link_of(root)) is not None:
         plan = registry.load_saga(conn, link.group_id)
         _check_not_in_use(plan.root)
-        digests += _groups.documents_about_call(plan, link.position)
-    for other in _groups.commands_erased_with(conn, saga):
+        digests += groups.documents_about_call(plan, link.position)
+    for other in groups.commands_erased_with(conn, saga):
         _check_not_in_use(other.root)
-        digests += _attachments.attachment_digests(conn, other.root.command_id)
-    for erased in (saga, *_groups.commands_erased_with(conn, saga)):
+        digests += attachments.attachment_digests(conn, other.root.command_id)
+    for erased in (saga, *groups.commands_erased_with(conn, saga)):
         digests += _documents_of_undos(conn, erased.root)
     others = registry.workflow_roots(conn, root.tenant, root.workflow_id)
     kept = {each.command_id for each in others if not artifacts.erased_at_ms(conn, sealed_digest(each.params) or "")}
@@ -72,9 +72,9 @@ def _documents_of_undos(conn: Connection, root: Command) -> Iterator[str]:
     """An undo's diff repeats the command's values, and so does its preview if it was a call of a plan."""
     for undo in undos_of(conn, root):
         _check_not_in_use(undo)
-        yield from _attachments.attachment_digests(conn, undo.command_id)
+        yield from attachments.attachment_digests(conn, undo.command_id)
         if (link := link_of(undo)) and not link.rollback:
-            yield from _groups.documents_about_call(registry.load_saga(conn, link.group_id), link.position)
+            yield from groups.documents_about_call(registry.load_saga(conn, link.group_id), link.position)
 
 
 def _check_not_in_use(root: Command) -> None:

@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from execution.bus._signals import NEW_READ
 from execution.ports._reads import ReadFailed
-from execution.store import _reads, workers
-from execution.store._reads import ReadRecord
+from execution.store._fleet import workers
+from execution.store._reads import reads
+from execution.store._reads.reads import ReadRecord
 from server.agent_api._dry_runs import DryRun, NotRead
 from server.installation import Installation
 
@@ -22,7 +23,7 @@ async def read_for_operator(at: Installation, operator: str, run: DryRun) -> dic
     if not await at.store.read(partial(workers.live_workers, now_ms=at.clock.now_ms())):
         raise NotRead("Only a running Remit can read the system: start `remit up`.")
     request = _new_request(at, operator, run)
-    await at.store.transact(lambda conn: _reads.add(conn, request), locks=_reads.LOCKS)
+    await at.store.transact(lambda conn: reads.add(conn, request), locks=reads.LOCKS)
     at.signals.send(NEW_READ)
     try:
         return await _result_of(at, request)
@@ -59,7 +60,7 @@ async def _result_of(at: Installation, request: ReadRecord) -> dict[str, Any]:
     read: ReadRecord | None = request
     while read is not None and read.is_open:
         await asyncio.sleep(_POLL_S)
-        read = await at.store.read(lambda conn: _reads.find(conn, request.command_id, at.clock.now_ms()))
+        read = await at.store.read(lambda conn: reads.find(conn, request.command_id, at.clock.now_ms()))
     if read is not None and read.error_code:
         raise ReadFailed(read.error_code)
     if read is None or read.result is None:

@@ -21,7 +21,7 @@ from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
 from capabilities.identifiers import is_segment
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from execution.store import _invitations as stored
+from execution.store._access import invitations as stored
 from execution.text.timestamps import format_timestamp
 from server.admin._operator_config import add_passkey, is_writable
 from server.configuration.settings import Settings

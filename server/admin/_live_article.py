@@ -20,7 +20,7 @@ async def live_article(at: Installation, saga: SagaState, subject: Mapping[str, 
 
     Texts that a `rebase` ruling accepted as the new baseline override the journal's.
     """
-    from execution.store.registry import RootFilter
+    from execution.store._commands.registry import RootFilter
 
     root, rebased = saga.root, _rebased_text_refs(saga)
     if root.object_kind != ARTICLE or subject.get("target", {}).get("mode") == "recreate":

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from execution.policy.approval_rules import ApprovalRule
-from execution.store import _loosening_log
-from execution.store._loosening_log import Loosening
+from execution.store._approvals import loosening_log
+from execution.store._approvals.loosening_log import Loosening
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from server.installation import Installation
@@ -26,7 +26,7 @@ def record_rule(conn: Connection, rule: ApprovalRule) -> None:
         f"{act.subject} for {agents} until {format_timestamp(terms.until_ms)}."
     )
     advice = f"To end it, run `remit rule revoke {terms.name}`."
-    _loosening_log.add(conn, Loosening(kind="rule", subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
+    loosening_log.add(conn, Loosening(kind="rule", subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
 
 
 async def record_token(at: Installation, agent: str, decision_id: str, by: str) -> None:
@@ -45,12 +45,12 @@ async def record_token(at: Installation, agent: str, decision_id: str, by: str) 
     )
 
     def is_reported(conn: Connection) -> bool:
-        earlier = (each for each in _loosening_log.load(conn) if (each.kind, each.subject) == ("token", agent))
+        earlier = (each for each in loosening_log.load(conn) if (each.kind, each.subject) == ("token", agent))
         return any(each.decision_id == decision_id or 0 <= now_ms - each.at_ms < SAME_AGENT_MS for each in earlier)
 
     def record(conn: Connection) -> None:
         if not is_reported(conn):
-            _loosening_log.add(conn, notice)
+            loosening_log.add(conn, notice)
 
     if not await at.store.read(is_reported):
-        await at.store.transact(record, locks=_loosening_log.LOCKS)
+        await at.store.transact(record, locks=loosening_log.LOCKS)

@@ -8,8 +8,9 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.store import _read_records, _reads
-from execution.store._read_records import ReadFilter
+from execution.store._reads import reads as _reads
+from execution.store._reads import records as read_records
+from execution.store._reads.records import ReadFilter
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from server._agent_owners import AgentOwners
@@ -51,12 +52,12 @@ async def erase_reads(at: Installation, command_ids: Sequence[str]) -> None:
     """Delete the arguments and results of these reads."""
     for first in range(0, len(command_ids), _reads.PURGE_BATCH):
         batch = command_ids[first : first + _reads.PURGE_BATCH]
-        await at.store.transact(partial(_read_records.erase, command_ids=batch), locks=_reads.LOCKS)
+        await at.store.transact(partial(read_records.erase, command_ids=batch), locks=_reads.LOCKS)
 
 
 async def find_read(at: Installation, command_id: str) -> dict[str, Any] | None:
     """Return the read with this ID, and its result while that is kept."""
-    read = await at.store.read(partial(_read_records.load_stored, command_id=command_id))
+    read = await at.store.read(partial(read_records.load_stored, command_id=command_id))
     if read is None:
         return None
     (described,) = await at.store.read(partial(_reads_json, at, [read]))
@@ -82,10 +83,10 @@ async def _matching(
     last = None
     size = _PAGE_READS if wanted.text or not viewer.sees_all else min(limit, _PAGE_READS)
     while len(found) < limit:
-        page = await at.store.read(partial(_read_records.page_of_reads, wanted=wanted, after=last, limit=size))
+        page = await at.store.read(partial(read_records.page_of_reads, wanted=wanted, after=last, limit=size))
         visible = page if viewer.sees_all else await at.store.read(partial(_visible_reads, at, viewer, page))
         for read in visible:
-            if _read_records.matches(read, json.loads(summary_of(read).arguments or "null"), wanted.text):
+            if read_records.matches(read, json.loads(summary_of(read).arguments or "null"), wanted.text):
                 found.append(read)
         if len(page) < size:
             break
@@ -116,7 +117,7 @@ def _with_result(conn: Connection, read: _reads.ReadRecord) -> _reads.ReadRecord
     """During a read's first hour, its row count comes from its result."""
     if read.arguments is None:
         return read
-    return _read_records.load_stored(conn, read.command_id) or read
+    return read_records.load_stored(conn, read.command_id) or read
 
 
 def _kept_summary(at: Installation, read: _reads.ReadRecord) -> _reads.ReadSummary:

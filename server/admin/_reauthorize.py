@@ -11,7 +11,7 @@ from execution.core._groups import GroupLink, is_group, link_of, listed_calls, p
 from execution.core.command import SagaState
 from execution.core.definition import StepDefinition
 from execution.engine.reauthorization import _call_terms, authorization_texts, steps_left
-from execution.store._groups import load_document
+from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from server.admin.approvals import explain_refusals
 from server.admin.lookup import saga_of

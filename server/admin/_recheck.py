@@ -10,8 +10,9 @@ from typing import Final
 
 from execution.bus._signals import NEW_READ
 from execution.core.command import Command
-from execution.store import _reads, workers
-from execution.store._rechecks import find_recheck, found_change, request_recheck
+from execution.store._fleet import workers
+from execution.store._reads import reads
+from execution.store._reads.rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
 from server.admin._approval_notes import approval_notes, is_too_outdated_to_run
 from server.admin._approval_request import CustomApprovalScreen, RequestScreen
@@ -35,7 +36,7 @@ async def recheck_diff(installation: Installation, root: Command, operator: str,
     """Request a comparison. With `wait`, do so even if the last one is recent, and give a worker a moment to finish."""
     store, clock = installation.store, installation.clock
 
-    async def latest() -> _reads.ReadRecord | None:
+    async def latest() -> reads.ReadRecord | None:
         return await store.read(lambda conn: find_recheck(conn, root.command_id, clock.now_ms()))
 
     last = await latest()
@@ -43,7 +44,7 @@ async def recheck_diff(installation: Installation, root: Command, operator: str,
     if (last is not None and last.is_open) or (is_fresh and not wait):
         return
     with suppress(StoreError):  # the page is still useful, and the write has its own check
-        await store.transact(lambda conn: request_recheck(conn, root, operator, clock.now_ms()), locks=_reads.LOCKS)
+        await store.transact(lambda conn: request_recheck(conn, root, operator, clock.now_ms()), locks=reads.LOCKS)
         installation.signals.send(NEW_READ)
         for poll in range(int(_RESULT_WAIT_S / _POLL_S) if wait else 0):
             await asyncio.sleep(_POLL_S)

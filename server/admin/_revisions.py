@@ -12,7 +12,8 @@ from execution.core._attachments import full_subject
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
-from execution.store import _object_history, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from server.admin._approval_request import FOR_MACHINES, SHOWN_SEPARATELY, RequestScreen, _fact_rows
 from server.admin._live_article import with_revision
@@ -88,7 +89,7 @@ async def compare_with_rejected(at: Installation, shown: RequestScreen) -> Revis
 
 def _rejected_version(root: Command, conn: Connection) -> list[SagaState]:
     """Find the object's last rejected version, unless a later one succeeded."""
-    roots = _object_history.roots_since_success(conn, root.tenant, root.workflow_id)
+    roots = object_history.roots_since_success(conn, root.tenant, root.workflow_id)
     for other in sorted(roots, key=lambda each: (each.created_at_ms, each.command_id), reverse=True):
         if other.state is State.SUCCESS:
             break

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.resources import AGENT_PREFIX
-from execution.store import acts, authority, refresh_tokens
+from execution.store._access import authority, refresh_tokens
+from execution.store._commands import acts
 from execution.store.connection import Connection
 from server.admin import tokens
 from server.admin._operator_config import edit_config

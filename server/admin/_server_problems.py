@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core.outage import CREDENTIALS_REJECTED
-from execution.store import _server_checks
-from execution.store._server_checks import ServerCheck
+from execution.store._fleet import server_checks
+from execution.store._fleet.server_checks import ServerCheck
 from execution.store.connection import Connection
 from execution.views.causes import explain_transport_error
 from server.installation import Installation
@@ -68,7 +68,7 @@ class ServerProblem:
 def current_checks(at: Installation, conn: Connection) -> list[ServerCheck]:
     """Return the latest checks of the servers that are still configured."""
     places = checked_places(at)
-    return [each for each in _server_checks.load(conn) if (each.server, each.place) in places] if places else []
+    return [each for each in server_checks.load(conn) if (each.server, each.place) in places] if places else []
 
 
 def server_problems(at: Installation, conn: Connection) -> list[ServerProblem]:

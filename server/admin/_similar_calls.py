@@ -18,7 +18,7 @@ from execution.policy._rule_facts import FactLimit, preview_facts, preview_needs
 from execution.policy._rule_folders import enclosing_folders
 from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_digest
 from execution.policy.approvers import approvers_needed
-from execution.store import authority
+from execution.store._access import authority
 from server.admin._rule_facts import describe_limits, limits_from_example
 from server.admin._rule_fields import _usage_error
 from server.admin._rule_scope import intents_by_name, path_arguments, server_tool, snake_case

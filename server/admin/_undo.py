@@ -12,7 +12,7 @@ from execution.core._undo import ALREADY_UNDONE, UNDER_WAY
 from execution.core.command import Command, parse_params
 from execution.core.states import State
 from execution.proposal import IntakeRefused, Proposer
-from execution.store._undone import undone_by
+from execution.store._objects.undone import undone_by
 from server.admin.lookup import saga_of
 from server.admin.proposals import _check_others_approve, propose
 from server.exits import CommandFailed

@@ -18,8 +18,8 @@ from capabilities.keyfile import replace_file
 from execution.core._groups import is_group
 from execution.core.command import Command, SagaState
 from execution.core.states import Phase
+from execution.store._commands.registry import active_roots_by_definition
 from execution.store.connection import Connection
-from execution.store.registry import active_roots_by_definition
 from execution.views._groups import load_group
 from server.admin._client_servers import _without_toml_tables
 from server.admin.apply_act import apply_signed_act

@@ -8,7 +8,7 @@ from typing import Final
 from execution.core._person import person_of
 from execution.core.command import Command
 from execution.policy.approvers import Approver
-from execution.store._reads import ReadRecord
+from execution.store._reads.reads import ReadRecord
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from execution.core.states import RejectionReason, Verdict
 from execution.proposal import AcceptedProposal
-from execution.store import authority
-from execution.store.acts import OperatorAct
+from execution.store._access import authority
+from execution.store._commands.acts import OperatorAct
 from server.admin.approvals import explain_refusals
 from server.admin.lookup import find_review, saga_of
 from server.admin.signing import recording_act, verify_act

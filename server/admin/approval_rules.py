@@ -21,7 +21,7 @@ from execution.policy.approval_rules import (
     parse_amount,
     parse_rules,
 )
-from execution.store import acts
+from execution.store._commands import acts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server.admin._loosening import record_rule

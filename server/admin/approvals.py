@@ -141,14 +141,14 @@ async def _signed_content(
 
 
 async def _is_high_risk(at: Installation, saga: SagaState) -> bool:
-    from execution.store.authority import find_decision
+    from execution.store._access.authority import find_decision
 
     decision = await at.store.read(lambda conn: find_decision(conn, saga.root.decision_id))
     return RiskClass.HIGH in (at.catalog.risk_minimum(saga.root).risk, decision and decision.risk_class)
 
 
 async def _recent_calls(at: Installation, saga: SagaState, cache: _RecentCalls) -> tuple[CommandView, ...]:
-    from execution.store.registry import RootFilter
+    from execution.store._commands.registry import RootFilter
 
     root = saga.root
     since_ms = root.created_at_ms - RECENT_MS

@@ -4,10 +4,10 @@ from execution.core._groups import is_group
 from execution.core._schedules import long_schedule_of
 from execution.core.command import SagaState
 from execution.policy.fence import command_scopes
-from execution.store import authority
+from execution.store._access import authority
+from execution.store._commands.units import FREEZING
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
-from execution.store.units import FREEZING
 from execution.views.deadline import unused_reauthorizations
 from server.admin import freezes
 from server.installation import Installation

@@ -14,7 +14,7 @@ from pydantic import AnyUrl, BaseModel, Field, TypeAdapter, ValidationError
 
 from capabilities import base64url
 from capabilities.issuer import DecisionRecord
-from execution.store.refresh_tokens import CLIENT_PREFIX
+from execution.store._access.refresh_tokens import CLIENT_PREFIX
 from server.configuration.listeners import LOOPBACK, ConnectorsSection
 
 CLIENT_ID_CHARS_MAX: Final = 1_024

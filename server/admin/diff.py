@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.core.verdicts import only_page_differs
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.writer import Store
 from execution.text._line_diff import (
     BLANK_LINES_MIN,

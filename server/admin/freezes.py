@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Final
 
 from execution.policy.fence import command_scopes
 from execution.policy.restrictions import COPIED_OR_RESTORED
-from execution.store import authority
-from execution.store.authority import FROZEN_ALL, Restriction, RestrictionKind
+from execution.store._access import authority
+from execution.store._access.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.timestamps import format_timestamp
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from capabilities.keyfile import create_private_file, sync_to_disk
 from capabilities.keys import generate_operator_key, generate_signing_key, next_kid, save_private_key
 from execution.ports import Clock, IdGenerator
 from execution.store import incarnation as meta
-from execution.store.engine import display_name
+from execution.store._drivers.engine import display_name
 from execution.store.errors import StoreError, StoreUnusable
 from execution.store.opening import open_store
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, read_database_url

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from execution.store import pending
+from execution.store._approvals import pending
 from server.exits import WHICH_COMMAND, CommandFailed
 
 if TYPE_CHECKING:
     from execution.core.command import SagaState
     from execution.proposal import CommandView
-    from execution.store.pending import ReviewItem
+    from execution.store._approvals.pending import ReviewItem
     from server.installation import Installation
 
 

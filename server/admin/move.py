@@ -10,7 +10,10 @@ from dataclasses import dataclass, replace
 
 from execution.admin import move
 from execution.policy.restrictions import COPIED_OR_RESTORED, ITSELF, lost_events_act_id
-from execution.store import acts, authority, history, incarnation
+from execution.store import incarnation
+from execution.store._access import authority
+from execution.store._commands import acts
+from execution.store._drivers import history
 from execution.store.connection import Connection
 from server.admin.apply_act import apply_signed_act
 from server.admin.signing import ActingOperator

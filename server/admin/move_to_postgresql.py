@@ -11,7 +11,7 @@ import tomlkit
 
 from _remit import _files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from execution.store.engine import database_url, display_name
+from execution.store._drivers.engine import database_url, display_name
 from server.admin.signing import ActingOperator
 from server.app import open_installation
 from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
@@ -41,7 +41,7 @@ def move_journal(
     config: Config, url: str, acting: Callable[[Installation], ActingOperator], report: Callable[[int, int], None]
 ) -> dict[str, int]:
     """Copy the journal, retire the source and switch the home. Return the number of rows by table."""
-    from execution.store.transfer import open_transfer
+    from execution.store._maintenance.transfer import open_transfer
 
     if not config.database.exists() or not config.database.stat().st_size:
         fix = "Choose the home that has it with --home. A home that already uses PostgreSQL needs no move."

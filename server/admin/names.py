@@ -12,7 +12,9 @@ from execution.admission.history import load_object_history
 from execution.api.planning import object_ids
 from execution.core.command import Command
 from execution.core.identity import workflow_id
-from execution.store import _object_history, names, registry
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
+from execution.store._objects import names
 from execution.store.connection import Connection
 from server.agent_api.request import target_of
 from server.exits import CommandFailed, ExitCode
@@ -66,6 +68,6 @@ def _commands_of_workflows(
         if landed and (root := registry.find(conn, landed)):
             found.append(root)
         else:
-            unfinished = _object_history.unfinished_roots(conn, tenant, workflow)
-            found += unfinished or _object_history.newest_roots(conn, tenant, workflow, 1)
+            unfinished = object_history.unfinished_roots(conn, tenant, workflow)
+            found += unfinished or object_history.newest_roots(conn, tenant, workflow, 1)
     return found

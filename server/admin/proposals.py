@@ -13,7 +13,7 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.policy.approvers import approvers_needed, proposers
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
-from execution.store import authority
+from execution.store._access import authority
 from execution.store.connection import Connection
 from server.admin.lookup import find_status, saga_of
 from server.agent_api.errors import intake_refusal

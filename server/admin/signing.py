@@ -21,7 +21,7 @@ from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.policy.fence import command_scopes
 from execution.policy.restrictions import ENDING, IMPOSING, OF_ONE_COMMAND, is_automatic_act
-from execution.store.acts import OperatorAct, newest_ms, operator_of, record, set_refusal
+from execution.store._commands.acts import OperatorAct, newest_ms, operator_of, record, set_refusal
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server.admin._own_agents import check_agent_name

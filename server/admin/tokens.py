@@ -37,8 +37,8 @@ from execution.core.windows import FreezeWindows
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.ports._reads import UNPUBLISHED_SCOPE
-from execution.store import authority
-from execution.store.acts import OperatorAct, acts_on_subject, find
+from execution.store._access import authority
+from execution.store._commands.acts import OperatorAct, acts_on_subject, find
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
 from server.admin._loosening import record_token

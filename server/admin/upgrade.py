@@ -17,11 +17,11 @@ from typing import Any, Final
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
-from execution.store import periodic_jobs
+from execution.store._commands.registry import ByDefinition, active_roots_by_definition, frozen_params
+from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_without_migrating, stored_version
-from execution.store.registry import ByDefinition, active_roots_by_definition, frozen_params
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.intents.registry import build_catalog

@@ -11,8 +11,9 @@ from execution.core._groups import link_of
 from execution.core.command import Command, parse_params
 from execution.ports._reads import DEFAULT_SCOPE, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import part_kind
-from execution.store import _object_history, artifacts
-from execution.store._undone import undone_by
+from execution.store._commands import artifacts
+from execution.store._objects import history as object_history
+from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from server.agent_api.gateway import may_see_command
 from server.agent_api.results import format_time
@@ -22,7 +23,7 @@ EDITS_SHOWN_MAX: Final = 3
 
 def earlier_edits(conn: Connection, workflow: str, capability: Capability) -> list[dict[str, Any]]:
     """Describe the agent's latest applied edits of one article, newest first."""
-    applied = _object_history.newest_successes(conn, capability.claims.tenant, workflow, EDITS_SHOWN_MAX)
+    applied = object_history.newest_successes(conn, capability.claims.tenant, workflow, EDITS_SHOWN_MAX)
     return [found for root in applied if (found := describe_edit(conn, root, capability))]
 
 

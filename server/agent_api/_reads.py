@@ -22,8 +22,9 @@ from execution.core._media import split_media
 from execution.core.states import State
 from execution.ports import Clock, IdGenerator
 from execution.ports._reads import ReadFailed
-from execution.store import _reads, workers
-from execution.store._reads import ReadRecord
+from execution.store._fleet import workers
+from execution.store._reads import reads
+from execution.store._reads.reads import ReadRecord
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.agent_api._read_pages import pages_of
@@ -98,7 +99,7 @@ class ReadService:
         try:
             read = self._new_read(capability, grant, place, name, arguments)
             admit = partial(admit_read, read=read, operation=self.catalog.reads[grant, name], quotas=self.quotas)
-            await self.store.transact(admit, locks=_reads.LOCKS)
+            await self.store.transact(admit, locks=reads.LOCKS)
         except ReadFailed as error:
             raise await self.gateway.refuse(
                 _read_refusal(error), capability, f"read {name}", f"{grant}/{place}"
@@ -109,7 +110,7 @@ class ReadService:
     async def earlier_result(self, capability: Capability, command_id: str) -> CompletedRead | None:
         """Return the result of one of the caller's reads, or None if the ID names none."""
         mark = self.signals.mark()
-        read = await self.store.read(lambda conn: _reads.find(conn, command_id, self.clock.now_ms()))
+        read = await self.store.read(lambda conn: reads.find(conn, command_id, self.clock.now_ms()))
         claims = capability.claims
         if read is None or (read.tenant, read.principal) != (claims.tenant, claims.sub):
             return None
@@ -165,10 +166,10 @@ class ReadService:
             if self.stop is not None and self.stop.is_set():
                 raise ReadFailed("unavailable")
             if waited_s * 1000 > read.deadline_at_ms - read.created_at_ms:  # also if the clock was set back
-                raise ReadFailed(_reads.TIMED_OUT)
+                raise ReadFailed(reads.TIMED_OUT)
             unclaimed = read.state == State.QUEUED and waited_s > WORKER_START_S
             if unclaimed and not await self.store.read(lambda conn: workers.live_workers(conn, self.clock.now_ms())):
-                await self.store.transact(partial(self._abandon_read, read.command_id), locks=_reads.LOCKS)
+                await self.store.transact(partial(self._abandon_read, read.command_id), locks=reads.LOCKS)
                 self.signals.deliver(read.command_id)
             await self.signals.wait(read.command_id, mark, self.signals.pause_s(waited_s), self.stop)
             mark = self.signals.mark()
@@ -178,13 +179,13 @@ class ReadService:
     def _reload_and_recheck_authority(self, asked: ReadRecord, conn: Connection) -> ReadRecord:
         """Check the authority again once the read has ended, because a freeze may have begun in the meantime."""
         now_ms = self.clock.now_ms()
-        read = _reads.find(conn, asked.command_id, now_ms) or asked
+        read = reads.find(conn, asked.command_id, now_ms) or asked
         if not read.is_open:
             check_authority(conn, asked, self.catalog.reads[asked.intent, asked.operation], now_ms)
         return read
 
     def _abandon_read(self, command_id: str, conn: Connection) -> None:
-        _reads.finish(conn, command_id, self.clock.now_ms(), result="{}", error_code="no_worker")
+        reads.finish(conn, command_id, self.clock.now_ms(), result="{}", error_code="no_worker")
 
 
 def _authority_fields(capability: Capability) -> dict[str, Any]:

@@ -17,7 +17,8 @@ from execution.core.events import canonical
 from execution.core.identity import workflow_id
 from execution.ports import Clock
 from execution.proposal import CommandView, Proposal
-from execution.store import _deliveries, _object_history
+from execution.store._commands import deliveries
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
@@ -45,9 +46,9 @@ class RecurringCalls:
         """Call this before the command's status is sent to the agent that proposed it."""
         if not (view.done and self._needs_record(view)):
             return
-        if not await self.store.read(lambda conn: _deliveries.is_delivered(conn, view.command_id)):
-            record = partial(_deliveries.record_delivery, root_id=view.command_id, now_ms=self.clock.now_ms())
-            await self.store.transact(record, locks=_deliveries.LOCKS)
+        if not await self.store.read(lambda conn: deliveries.is_delivered(conn, view.command_id)):
+            record = partial(deliveries.record_delivery, root_id=view.command_id, now_ms=self.clock.now_ms())
+            await self.store.transact(record, locks=deliveries.LOCKS)
 
     def _needs_record(self, view: CommandView) -> bool:
         """`_repeated_calls` asks about the delivery of plans, and of calls that repeat when they no longer show."""
@@ -59,7 +60,7 @@ class RecurringCalls:
 
         def newest_root(object_id: str) -> Command | None:
             workflow = workflow_id(claims.tenant, kind, proposal.site, object_id)
-            return _object_history.newest_root(conn, claims.tenant, workflow)
+            return object_history.newest_root(conn, claims.tenant, workflow)
 
         def id_of_run(number: int) -> str:
             digest = hashlib.sha256(canonical([proposal.object_id, claims.sub, number]).encode()).hexdigest()
@@ -68,4 +69,4 @@ class RecurringCalls:
         earlier = newest_root(proposal.object_id)  # proposed before the operator set `run_each_time`
         if earlier and earlier.principal == claims.sub and not earlier.is_terminal:
             return proposal.object_id
-        return id_of_run(_deliveries.current_run(conn, lambda number: newest_root(id_of_run(number))))
+        return id_of_run(deliveries.current_run(conn, lambda number: newest_root(id_of_run(number))))

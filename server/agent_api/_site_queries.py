@@ -29,7 +29,7 @@ from execution.ports._post_fields import parse_footnotes
 from execution.ports._reads import BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import PART_NAMES, TERM_KINDS, part_kind, writable_fields
 from execution.proposal import CommandView
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text._phone_numbers import is_number
 from server.agent_api._earlier_edits import describe_edit, earlier_edits

@@ -1,4 +1,4 @@
-"""The gateway's side of `execution.store._write_checks`: asks a worker whether finished writes still show."""
+"""The gateway's side of `execution.store._reads.write_checks`: asks a worker whether finished writes still show."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from execution.admission._reads import OPEN_READS_MAX, QUOTA_PERIOD_MS, ReadQuot
 from execution.bus._signals import NEW_READ
 from execution.core.states import State
 from execution.proposal import Proposer
-from execution.store import _reads, workers
-from execution.store._reads import ReadRecord
-from execution.store._write_checks import TIMEOUT_MS, new_write_check, shown_writes
+from execution.store._fleet import workers
+from execution.store._reads import reads as _reads
+from execution.store._reads.reads import ReadRecord
+from execution.store._reads.write_checks import TIMEOUT_MS, new_write_check, shown_writes
 from execution.store.connection import Connection
 from server.agent_api._reads import WORKER_START_S, ReadService
 

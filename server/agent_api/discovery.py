@@ -21,7 +21,7 @@ from execution.core.command import Command
 from execution.core.identity import workflow_id
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView
-from execution.store.registry import PAGE_MAX, PageCursor, RootFilter
+from execution.store._commands.registry import PAGE_MAX, PageCursor, RootFilter
 from execution.views.search import search_words, searchable_text
 from server.agent_api.arguments import QueryCommandStatus
 from server.agent_api.errors import GatewayRefused, standard_refusal

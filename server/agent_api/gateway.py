@@ -24,10 +24,10 @@ from execution.core.command import Command
 from execution.core.identity import resource_name
 from execution.ports import Clock
 from execution.proposal import AcceptedProposal, CommandView, IntakeRefused, Proposal, Proposer
+from execution.store._access.token_replays import WORTHLESS
+from execution.store._commands.registry import PageCursor, RootFilter
 from execution.store.errors import StoreError
 from execution.store.rate_limits import SharedRates
-from execution.store.registry import PageCursor, RootFilter
-from execution.store.token_replays import WORTHLESS
 from server.agent_api._unpublish import check_may_unpublish
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller

@@ -17,22 +17,16 @@ from execution.core._attachments import full_params, is_erased
 from execution.core.command import Command
 from execution.policy.approvers import Approvers
 from execution.ports import Clock
-from execution.store import (
-    _object_history,
-    _people,
-    artifacts,
-    authority,
-    refresh_tokens,
-    refusals,
-    registry,
-    token_replays,
-)
-from execution.store._attachments import readable_params
-from execution.store._jobs import PrefetchingWork
+from execution.store._access import authority, refresh_tokens, refusals, token_replays
+from execution.store._access import people as _people
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import artifacts, registry
+from execution.store._commands.attachments import readable_params
+from execution.store._commands.registry import PageCursor, RootFilter
+from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, last_restore_ms
-from execution.store.registry import PageCursor, RootFilter
 from execution.store.writer import Store
 from server.agent_api.gateway import ObjectVersions, RefusalRow
 from server.agent_api.request import BY_HASH, Payload
@@ -190,13 +184,13 @@ class StoreRecords:
             history = load_object_history(conn, tenant, workflow)
             landed = history.previous.command_id
             if newest_only:
-                roots = tuple(filter(None, [_object_history.newest_root(conn, tenant, workflow)]))
+                roots = tuple(filter(None, [object_history.newest_root(conn, tenant, workflow)]))
             elif including is not None:
                 some = (
                     *history.unfinished,
                     *(registry.find(conn, each) for each in (landed, including) if each),
-                    _object_history.first_root(conn, tenant, workflow),
-                    _object_history.newest_root(conn, tenant, workflow),
+                    object_history.first_root(conn, tenant, workflow),
+                    object_history.newest_root(conn, tenant, workflow),
                 )
                 roots = tuple({root.command_id: root for root in some if root}.values())
             else:

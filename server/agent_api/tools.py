@@ -23,7 +23,7 @@ from execution.bus._signals import PAUSES_S, Signals
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal
-from execution.store._outage_log import OutageLog
+from execution.store._batches.outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._same_object import warnings_for_agent
 from server.agent_api._brief_tools import brief_texts

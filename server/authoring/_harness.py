@@ -36,10 +36,10 @@ from execution.policy.approvers import Approver, approval_statement
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposer
 from execution.settings import EngineSettings
-from execution.store.executors import InlineExecutor
+from execution.store._batches.executors import InlineExecutor
+from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
-from execution.store.registry import load_saga
 from execution.views.status import StatusReader
 from server.machine import SystemClock, SystemJitter, UlidGenerator
 

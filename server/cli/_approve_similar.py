@@ -10,7 +10,7 @@ from rich.console import RenderableType
 from capabilities.keys import OperatorKey
 from execution.core._tools import intent_name
 from execution.policy.approval_rules import RuleTerms
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 from server.admin._similar_calls import SimilarCalls, similar_calls
 from server.admin.approval_rules import check_may_sign, describe_conditions, free_values
 from server.admin.approvals import RequestScreen

@@ -155,7 +155,7 @@ async def _apply_to_running_remit(at: Installation, public_url: str) -> list[str
 
 
 async def _enroll(at: Installation, invitation: Invitation) -> None:
-    from execution.store import _invitations as stored
+    from execution.store._access import invitations as stored
     from server.admin import _invitations
 
     print("\nScan this with the phone's camera, and create a passkey on the page that opens.\n")

@@ -93,7 +93,7 @@ def _configured_modules(config: Config) -> Iterator[str]:
 
 def _fill_caches(config: Config) -> None:
     """Build what every role would otherwise build first: the journal's SQL and the validators of servers' files."""
-    from execution.store.statements import compile_for_sqlite
+    from execution.store._sql.statements import compile_for_sqlite
     from server.intents.loading import server_text
 
     if not config.uses_postgresql:

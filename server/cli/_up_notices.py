@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from adapters.desktop import DesktopNotifier
-from execution.store import pending, registry
+from execution.store._approvals import pending
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from server.admin._server_problems import server_problems
 from server.cli.options import with_home

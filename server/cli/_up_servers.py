@@ -14,7 +14,7 @@ from _remit import _platform
 from capabilities.details import grant_action_named
 from capabilities.issuer import DecisionRecord
 from execution.core.events import canonical
-from execution.store import authority
+from execution.store._access import authority
 from server.admin import tokens
 from server.admin.signing import ActingOperator
 from server.cli.decisions import check_approvers

@@ -27,7 +27,7 @@ def list_acts(
 
     Newest first. For approvals and rulings, use `remit journal`. Exits with 1 if a signature is invalid.
     """
-    from execution.store.acts import recent
+    from execution.store._commands.acts import recent
     from server.admin.signing import act_json
     from server.operators import known_operators
 

@@ -111,7 +111,7 @@ def approve(
         return
 
     async def run_approve(at: Installation) -> int:
-        from execution.store.pending import ApprovalFilter
+        from execution.store._approvals.pending import ApprovalFilter
         from server.admin.tokens import agent_subject
         from server.cli.bulk_approvals import approve_many
         from server.cli.decisions import require_decision

@@ -48,7 +48,7 @@ def move(
         return
 
     async def run_move(at: Installation) -> None:
-        from execution.store.diagnostics import vacuum, vacuum_file
+        from execution.store._maintenance.diagnostics import vacuum, vacuum_file
         from server.jobs.archive import archive_old_commands
 
         days = at.config.settings.retention.older_than_days

@@ -46,7 +46,7 @@ def put(
     """Store a text or image file. Prints a reference to use as `payload_ref` or `featured_image`."""
     from capabilities.resources import is_resource
     from execution.sagas.publishing.images import IMAGE_BYTES_MAX
-    from execution.store import artifacts
+    from execution.store._commands import artifacts
     from server.agent_api.request import MEDIA_TYPES
 
     if name is not None and not (is_resource(name) and not name.startswith("sha256/")):
@@ -190,7 +190,7 @@ def erase(
 
 def _finish_erasure(at: Installation, done: ErasureResult) -> tuple[dict[str, object], str]:
     """Empty the write-ahead log. Return the report's data, and sentences about the copies that remain."""
-    from execution.store.diagnostics import truncate_wal
+    from execution.store._maintenance.diagnostics import truncate_wal
 
     emptied, absent = not at.config.uses_postgresql and truncate_wal(at.config.database), ", ".join(done.absent)
     data = {"erased": True, "commands": list(done.commands), "log_emptied": emptied}
@@ -217,7 +217,7 @@ def _confirm_erasure(digest: str, *, yes: bool, as_json: bool) -> None:
 
 async def _resolve_reference(at: Installation, ref: str) -> str:
     """Resolve a reference to a SHA-256 hash."""
-    from execution.store import artifacts
+    from execution.store._commands import artifacts
     from server.agent_api.request import BY_HASH
 
     if ref.startswith(BY_HASH):

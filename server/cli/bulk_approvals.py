@@ -17,7 +17,8 @@ from rich.console import RenderableType
 from capabilities.issuer import RiskClass
 from execution.core._order import proposal_order
 from execution.policy.approvers import approvers_needed
-from execution.store import authority, pending
+from execution.store._access import authority
+from execution.store._approvals import pending
 from server.admin import approvals
 from server.admin._recheck import is_outdated, recheck_selection
 from server.admin._selection import Selection
@@ -26,7 +27,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
-    from execution.store.pending import ApprovalFilter
+    from execution.store._approvals.pending import ApprovalFilter
     from server.admin.approvals import RequestScreen
     from server.installation import Installation
 

@@ -14,7 +14,7 @@ from typing import Any
 import typer
 
 from execution.core.states import ReviewKind, Verdict
-from execution.store.pending import ReviewFilter, ReviewItem, ReviewPage
+from execution.store._approvals.pending import ReviewFilter, ReviewItem, ReviewPage
 from execution.text.timestamps import format_age
 from server.admin.signing import ActingOperator
 from server.cli.options import parse_duration_s, sign_and_apply

@@ -25,7 +25,7 @@ from server.exits import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from capabilities.details import IntentName
     from capabilities.issuer import RiskClass
-    from execution.store.authority import StoredDecision
+    from execution.store._access.authority import StoredDecision
     from server.admin.signing import ActingOperator
     from server.admin.tokens import DecisionScope
     from server.installation import Installation
@@ -125,7 +125,7 @@ def list_decisions(
     as_json: JsonOption = False,
 ) -> None:
     """List open decisions, newest first."""
-    from execution.store import authority
+    from execution.store._access import authority
 
     async def run_list_decisions(at: Installation) -> None:
         now_ms = at.clock.now_ms()
@@ -156,7 +156,7 @@ def close(
     decision_id: DecisionArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
     """Close a decision, blocking new tokens and proposals. Accepted commands continue; `remit revoke` stops them."""
-    from execution.store import authority
+    from execution.store._access import authority
 
     async def run_close(at: Installation) -> None:
         who, now_ms = acting_operator(at, operator, OperatorVerb.DECISION_CLOSE), at.clock.now_ms()
@@ -173,7 +173,7 @@ async def sign_and_record_decision(
     who: ActingOperator, wanted: DecisionScope, *, tokens: int, uses: int, days: float
 ) -> StoredDecision:
     """Sign and record a decision."""
-    from execution.store import authority
+    from execution.store._access import authority
     from server.admin.tokens import build_decision, signed_decision_fields
 
     decision = build_decision(who.at, wanted, by=who.by, tokens=tokens, uses=uses, days=days)
@@ -211,7 +211,7 @@ def check_approvers(at: Installation, wanted: DecisionScope, deciding: Collectio
 
 async def require_decision(at: Installation, decision_id: str) -> StoredDecision:
     """Return the decision. Raises CommandFailed if not found."""
-    from execution.store import authority
+    from execution.store._access import authority
 
     found = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))
     if found is None:

@@ -25,7 +25,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from execution.store.authority import Restriction
+    from execution.store._access.authority import Restriction
     from server.admin.signing import ActingOperator
     from server.installation import Installation
 
@@ -132,7 +132,7 @@ def freeze_off(
 @freeze.command("ls")
 def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List active freezes, holds, revocations and freeze windows."""
-    from execution.store import authority
+    from execution.store._access import authority
     from server.agent_api.results import format_time
 
     async def run_freeze_list(at: Installation) -> None:
@@ -164,7 +164,7 @@ def format_restrictions(stops: Iterable[Restriction]) -> list[RenderableType]:
 
 async def note_existing_restriction(who: ActingOperator, scope: str, reason: str) -> str:
     """Tell the operator if the restriction already existed, because it keeps its original author and reason."""
-    from execution.store import authority
+    from execution.store._access import authority
     from server.agent_api.results import format_time
 
     known = await who.at.store.read(authority.restrictions)

@@ -14,7 +14,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import WHICH_COMMAND, CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from execution.store.inbox import InboundDelivery
+    from execution.store._approvals.inbox import InboundDelivery
     from server.installation import Installation
 
 inbox = new_command_group("Record or list reports such as a missing post or a bounce.")
@@ -109,7 +109,7 @@ def ls(
 ) -> None:
     """List received reports, newest first."""
     from execution.admin.inbox import UNMATCHED
-    from execution.store import inbox as stored
+    from execution.store._approvals import inbox as stored
 
     async def run_ls(at: Installation) -> None:
         wanted = UNMATCHED if unmatched else None

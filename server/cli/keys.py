@@ -141,7 +141,7 @@ def _load_known_keys(config: Config) -> tuple[KnownKey, ...]:
 
 async def _key_json(at: Installation, key: KnownKey) -> dict[str, Any]:
     from capabilities.revocation import RevocationKind, RevocationScope
-    from execution.store import authority
+    from execution.store._access import authority
 
     name = authority.revocation_key(RevocationScope(tenant=at.tenant, kind=RevocationKind.KEY, value=key.kid))
     revoked = bool(await at.store.read(lambda conn: authority.restricted_scopes(conn, (name,))))

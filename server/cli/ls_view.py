@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 from rich.console import RenderableType
 
 from execution.core.states import Blocker, State
-from execution.store import pending
-from execution.store.search import OPEN
+from execution.store._approvals import pending
+from execution.store._objects.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
 from execution.views.search import SearchCriteria, search
 from execution.views.titles import quoted_title

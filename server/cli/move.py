@@ -57,7 +57,7 @@ def move_to_postgresql(
 
     Stop Remit first. The copy is verified before the SQLite file is retired. If the move is interrupted, run it again.
     """
-    from execution.store.engine import display_name
+    from execution.store._drivers.engine import display_name
     from server.admin.move_to_postgresql import move_journal, target_url
     from server.cli.progress import progress_bar
     from server.configuration.loader import load_config

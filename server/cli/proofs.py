@@ -16,7 +16,7 @@ from server.cli.progress import progress_bar
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from execution.store.journal import ChainFault
+    from execution.store._commands.journal import ChainFault
     from server.installation import Installation
     from server.jobs.archive import ArchiveCheck
     from server.jobs.checkpoints import CheckpointComparison
@@ -74,7 +74,7 @@ class _ChainTotals:
 
 
 async def _verify_chains(at: Installation, report: Callable[[int, int | None], None]) -> _ChainTotals:
-    from execution.store.journal import verify_batch
+    from execution.store._commands.journal import verify_batch
 
     commands = events = 0
     findings: list[ChainFault] = []

@@ -19,7 +19,7 @@ from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.core._groups import CALLS_MAX
 from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
-from execution.store import authority, token_replays
+from execution.store._access import authority, token_replays
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
 from server.admin import tokens

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from execution.core.orphan import Orphan
     from execution.core.states import ReviewKind, Verdict
     from execution.ports import Ports
+    from execution.store._approvals.pending import ReviewItem
     from execution.store.connection import Connection
-    from execution.store.pending import ReviewItem
     from execution.views.review_case import ReviewCase
     from server.admin.signing import ActingOperator
     from server.installation import Installation
@@ -52,7 +52,7 @@ def list_reviews(
     as_json: JsonOption = False,
 ) -> None:
     """List open reviews, oldest first."""
-    from execution.store.pending import ReviewFilter
+    from execution.store._approvals.pending import ReviewFilter
     from execution.text.timestamps import format_age
 
     chosen = _parse_review_kind(kind)
@@ -99,7 +99,7 @@ def show(
     as_json: JsonOption = False,
 ) -> None:
     """Show a review's evidence and available verdicts. Uses the journal's data unless you pass --look."""
-    from execution.store import orphans
+    from execution.store._approvals import orphans
     from server.admin.diff import load_comparisons
     from server.admin.lookup import find_review
     from server.cli import orphan_view
@@ -302,7 +302,7 @@ async def _open_ports(at: Installation) -> AsyncIterator[Ports]:
 
 def _titles_of(conn: Connection, reviews: Sequence[ReviewItem]) -> dict[str, str]:
     """Return the title of each reviewed command. The object of a wrapped call is only a hash."""
-    from execution.store.registry import load_saga
+    from execution.store._commands.registry import load_saga
     from execution.views.titles import command_title
 
     sagas = (load_saga(conn, root_id) for root_id in {each.review.root_id for each in reviews} if root_id)

@@ -85,7 +85,7 @@ def revoke_any(
     """Revoke any kind of scope and print the result."""
 
     async def run_revoke_any(at: Installation) -> None:
-        from execution.store import authority
+        from execution.store._access import authority
         from server.admin.approvals import explain_refusals
 
         who, scope = acting_operator(at, operator, verb), await _resolve_scope(at, kind, name)
@@ -160,7 +160,7 @@ def reinstate(
     """Lift a revocation. Paused commands resume; commands that were rolled back do not."""
 
     async def run_reinstate(at: Installation) -> None:
-        from execution.store import authority
+        from execution.store._access import authority
 
         who = acting_operator(at, operator, OperatorVerb.REINSTATE)
         scope = await _resolve_scope(at, kind, name)
@@ -212,7 +212,7 @@ def _scope_value(at: Installation, kind: RevocationKind, name: str) -> str:
 async def _scope_exists(at: Installation, kind: RevocationKind, scope: RevocationScope) -> bool:
     """Whether the scope exists. Any token ID passes, because it may have been issued elsewhere and not used yet."""
     from capabilities.jwks import load_key_set
-    from execution.store import authority
+    from execution.store._access import authority
     from server.admin.tokens import issued_log_file, read_issued_log
 
     match kind:

@@ -21,7 +21,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from execution.proposal import CommandView, StepView, WaitingFor
-    from execution.store.authority import Restriction
+    from execution.store._access.authority import Restriction
     from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")]

@@ -505,7 +505,7 @@ def inspect(
 def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List the tokens issued from this home, newest first."""
     from capabilities.revocation import scopes_from_claims
-    from execution.store import authority
+    from execution.store._access import authority
     from server.admin.tokens import issued_log_file, read_issued_log
     from server.agent_api.records import token_refusal
 

@@ -402,7 +402,7 @@ class UpSession:
         return not stopped.is_set()
 
     async def _serve_until_restart(self, children: ChildSupervisor) -> None:
-        from execution.store._idle_poll import IDLE_MAX_MS
+        from execution.store._batches.idle_poll import IDLE_MAX_MS
         from execution.store.errors import StoreError
         from server.cli._up_notices import ServerNotices, WaitingNotices
         from server.jobs._idle import idle_poll

@@ -28,7 +28,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from execution.proposal import CommandView
-    from execution.store.journal import JournalEntry
+    from execution.store._commands.journal import JournalEntry
     from execution.views.event_tail import JournalFollower
     from server.installation import Installation
 
@@ -82,7 +82,7 @@ def _run_watch_command(
 
 
 async def _watch_journal(at: Installation, for_s: float | None, *, as_json: bool) -> int:
-    from execution.store import journal
+    from execution.store._commands import journal
     from execution.views.event_tail import JournalFollower
 
     follower = JournalFollower(at.store, at.clock, after=await at.store.read(journal.last_position))

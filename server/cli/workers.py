@@ -11,7 +11,7 @@ from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, render_table, text_line
 
 if TYPE_CHECKING:
-    from execution.store.workers import Heartbeat
+    from execution.store._fleet.workers import Heartbeat
     from server.installation import Installation
 
 
@@ -53,7 +53,7 @@ def list_workers(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 
 async def _load_live_workers(at: Installation) -> tuple[tuple[Heartbeat, ...], int]:
-    from execution.store.workers import live_workers
+    from execution.store._fleet.workers import live_workers
 
     now_ms = at.clock.now_ms()
     return await at.store.read(lambda conn: live_workers(conn, now_ms)), now_ms

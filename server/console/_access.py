@@ -14,8 +14,8 @@ from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
-from execution.store import authority
-from execution.store.acts import OperatorAct
+from execution.store._access import authority
+from execution.store._commands.acts import OperatorAct
 from server.admin import tokens
 from server.admin._access import RENEWS, AgentAccess, agents_access, renewal_decision
 from server.admin._read_grants import describe_reads

@@ -18,7 +18,7 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
-from execution.store import _invitations
+from execution.store._access import invitations
 from execution.text.timestamps import format_timestamp
 from server.admin._operator_config import add_passkey, is_writable, require_passkey
 from server.configuration.loader import Config
@@ -108,7 +108,7 @@ async def join_by_invitation(at: Installation, request: Request, form: Mapping[s
     invitation_id, registration, proof = (form.get(name, "") for name in ("invitation", "registration", "proof"))
     if not base64url.ALPHABET.issuperset(invitation_id + proof):
         raise CommandFailed(*_UNUSABLE)
-    row = await at.store.read(lambda conn: _invitations.find(conn, invitation_id))
+    row = await at.store.read(lambda conn: invitations.find(conn, invitation_id))
     if "wait" in form:
         return {"waiting": row is not None and row.expires_at_ms > at.clock.now_ms()}
     if row is None or row.registration is not None or row.expires_at_ms <= at.clock.now_ms():
@@ -117,7 +117,7 @@ async def join_by_invitation(at: Installation, request: Request, form: Mapping[s
         section = at.config.settings.operator.get(row.operator)
         return {"operator": row.operator, "existing": " ".join(p.id for p in section.passkeys) if section else ""}
     passkey = _verify_registration(registration, invitation_id, request)
-    if not await at.store.transact(lambda conn: _invitations.use(conn, invitation_id, registration, proof)):
+    if not await at.store.transact(lambda conn: invitations.use(conn, invitation_id, registration, proof)):
         raise CommandFailed(*_UNUSABLE)
     return {"code": passkey.code}
 

@@ -11,9 +11,9 @@ from execution.core._attachments import is_erased, sealed_digest
 from execution.core._groups import is_group, progress_of
 from execution.core._undo import SAVED_DAYS, SAVED_MS
 from execution.core.command import SagaState
-from execution.store._saved_values import saved_at_ms
-from execution.store.acts import OperatorAct
-from execution.store.diagnostics import truncate_wal
+from execution.store._commands.acts import OperatorAct
+from execution.store._commands.saved_values import saved_at_ms
+from execution.store._maintenance.diagnostics import truncate_wal
 from server.admin._command_erasure import erasable_documents, erase_command
 from server.admin.approvals import explain_refusals
 from server.admin.lookup import saga_of

@@ -16,9 +16,10 @@ from starlette.responses import Response
 from execution.core._groups import is_group, listed_calls, progress_of
 from execution.core.command import Command
 from execution.proposal import CommandView
-from execution.store import _name_index, registry
+from execution.store._commands import registry
+from execution.store._commands.registry import PageCursor
+from execution.store._objects import name_index
 from execution.store.connection import Connection
-from execution.store.registry import PageCursor
 from execution.views._jobs import find_jobs, kinds_of_plan
 from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
 from server.admin._change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes
@@ -96,10 +97,10 @@ def parse_cursor(text: str) -> PageCursor | None:
 
 async def _matching_changes(visit: OperatorRequest, chosen: Mapping[str, str], zone: tzinfo) -> ChangeSearch:
     """Return one page of the changes to the searched object, without those that the filters exclude."""
-    before = _name_index.NEWEST
+    before = name_index.NEWEST
     start = parse_cursor(visit.request.query_params.get("before", "")) or _end_of_day(chosen["until"], zone)
     if start is not None and start.command_id.isprintable():
-        before = _name_index.Write(start.created_at_ms, start.command_id).position
+        before = name_index.Write(start.created_at_ms, start.command_id).position
     found = await search_changes(visit.at, chosen["q"], limit=CHANGES_MAX, before=before, viewer=visit.viewer)
     return replace(found, changes=[each for each in found.changes if _passes_filters(each, chosen)])
 
@@ -173,7 +174,7 @@ async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zon
 
 def _last_write_ms(root: Command, conn: Connection) -> int | None:
     calls = progress_of(registry.load_saga(conn, root.command_id)).calls if is_group(root) else ()
-    return _name_index.last_write_ms(conn, [root.command_id, *calls])
+    return name_index.last_write_ms(conn, [root.command_id, *calls])
 
 
 def _browser_zone(visit: OperatorRequest) -> tzinfo:

@@ -15,8 +15,8 @@ from capabilities._passkeys import BATCH_MAX
 from execution.core._readiness import ReadinessState
 from execution.policy.restrictions import ITSELF
 from execution.proposal import CommandView
-from execution.store import authority
-from execution.store._attention import WaitingRequest, versions_of
+from execution.store._access import authority
+from execution.store._approvals.attention import WaitingRequest, versions_of
 from server.admin import approvals
 from server.admin._access import agents_access
 from server.admin._server_problems import server_problems

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from execution.store import _loosening_log
-from execution.store._loosening_log import Loosening
+from execution.store._approvals import loosening_log
+from execution.store._approvals.loosening_log import Loosening
 from server.console.rendering import OperatorRequest
 
 SHOWN_MS: Final = 7 * 86_400_000
@@ -26,6 +26,6 @@ async def load_loosening(visit: OperatorRequest) -> LooseningNotices:
     cleared = visit.request.cookies.get(name, "")
     is_valid = cleared.isascii() and cleared.isdecimal() and len(cleared) < 16 and int(cleared) <= visit.now_ms
     since_ms = max(visit.now_ms - SHOWN_MS, int(cleared) if is_valid else 0)
-    stored = await visit.at.store.read(_loosening_log.load)
+    stored = await visit.at.store.read(loosening_log.load)
     notices = tuple(each for each in reversed(stored) if each.at_ms > since_ms)
     return LooseningNotices(notices, f"{name}={max((each.at_ms for each in notices), default=0)}")

@@ -19,7 +19,7 @@ from starlette.responses import Response
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
-from execution.store import acts, artifacts
+from execution.store._commands import acts, artifacts
 from execution.store.connection import Connection
 from server.admin.signing import recording_act, unsigned_act, verify_act
 from server.configuration.roles import ROLES, OperatorVerb

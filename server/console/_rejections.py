@@ -12,7 +12,7 @@ from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.core.states import RejectionReason
 from execution.policy.signed_acts import act_statement
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 from server.admin.apply_act import apply_signed_act
 from server.admin.lookup import find_status
 from server.admin.signing import unsigned_act

@@ -18,7 +18,7 @@ from capabilities.keys import ACT_DOMAIN
 from execution.core._tools import intent_name
 from execution.policy import signed_acts
 from execution.policy.approval_rules import ADD, ApprovalRule, RuleState, RuleUsage, parse_rules
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 from server.admin import approval_rules, approvals
 from server.admin._similar_calls import similar_calls
 from server.admin.signing import unsigned_act, verify_act

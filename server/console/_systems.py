@@ -9,8 +9,8 @@ from functools import partial
 from starlette.responses import Response
 
 from execution.catalog import ServerTool, ToolServer
-from execution.store import workers
-from execution.store._server_checks import ServerCheck
+from execution.store._fleet import workers
+from execution.store._fleet.server_checks import ServerCheck
 from server.admin._server_problems import ServerProblem, current_checks, server_problems
 from server.console._inbox import active_restrictions, load_views
 from server.console.health import SystemHealth, systems_health

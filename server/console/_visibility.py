@@ -12,7 +12,8 @@ from typing import Final
 
 from starlette.routing import compile_path
 
-from execution.store import pending, registry
+from execution.store._approvals import pending
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from server.admin.approvals import RequestScreen
 from server.configuration.roles import OperatorRole

@@ -25,8 +25,9 @@ from capabilities.keys import ACT_DOMAIN
 from capabilities.token import LIFETIME_S_MAX
 from execution.core.events import canonical
 from execution.policy import signed_acts
-from execution.store import acts, authority
-from execution.store.acts import OperatorAct
+from execution.store._access import authority
+from execution.store._commands import acts
+from execution.store._commands.acts import OperatorAct
 from server.admin import _own_agents, connectors, tokens
 from server.admin._read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
 from server.admin.connectors import Consent, ConsentRequest

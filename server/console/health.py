@@ -10,9 +10,10 @@ from typing import Final
 from execution.core.command import Command
 from execution.core.outage import Pause
 from execution.core.states import State
-from execution.store import pauses, registry
+from execution.store._commands import registry
+from execution.store._fleet import pauses
+from execution.store._objects.search import latest_writes
 from execution.store.connection import Connection
-from execution.store.search import latest_writes
 from execution.views.outages import system_of
 from server.installation import Installation
 from server.jobs.outages import SystemOutage, current_outages

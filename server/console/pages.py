@@ -21,9 +21,10 @@ from execution.core.command import Command, Review, SagaState
 from execution.core.kinds import kind_of
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.proposal import CommandView
-from execution.store import authority, orphans
-from execution.store.acts import recent
-from execution.store.search import OPEN
+from execution.store._access import authority
+from execution.store._approvals import orphans
+from execution.store._commands.acts import recent
+from execution.store._objects.search import OPEN
 from execution.views._cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case

@@ -10,12 +10,13 @@ from typing import Final
 from execution.core._groups import GROUP, link_of
 from execution.core._person import responsible_person
 from execution.core.states import Blocker, ReviewKind
-from execution.store import _attention, pending, registry
-from execution.store._attention import WaitingRequest
-from execution.store._readiness import stuck_jobs
+from execution.store._approvals import attention, pending
+from execution.store._approvals.attention import WaitingRequest
+from execution.store._approvals.pending import ReviewItem
+from execution.store._approvals.readiness import stuck_jobs
+from execution.store._commands import registry
+from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
-from execution.store.pending import ReviewItem
-from execution.store.registry import RootFilter
 from server.admin._team.self_approval import possible_approvers
 from server.admin.signing import OPERATOR
 from server.configuration.roles import ROLES, OperatorVerb
@@ -81,8 +82,8 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         root = None if repairs or not command_id else registry.find(conn, command_id)
         return repairs or (root is not None and visit.operator in approvers_for(at.config.settings, root))
 
-    waiting = _attention.waiting_requests(conn, at.tenant, now_ms)
-    in_review = _attention.roots_that_may_have_run(conn)  # their approval is listed once the review is closed
+    waiting = attention.waiting_requests(conn, at.tenant, now_ms)
+    in_review = attention.roots_that_may_have_run(conn)  # their approval is listed once the review is closed
     waiting = [each for each in waiting if each.command_id not in in_review]
     unheld = [each for each in waiting if Blocker.HELD not in each.blockers.split(",")]
     proposals = _approvable(visit, conn, unheld)
@@ -103,7 +104,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     )
     stopped = [root for root in reversed(blocked) if root.blocked_by & _STOPPED and not root.human_review_required]
     overdue = registry.due_roots(conn, now_ms - OVERDUE_MS, LISTED_MAX, at.catalog.known_definitions)
-    failed_ids = _attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
+    failed_ids = attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
     failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit))
     failed = (registry.find(conn, command_id) for command_id in dict.fromkeys(failed_ids))
     own = _own_proposals(visit, conn, unheld, proposals)

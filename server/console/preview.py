@@ -14,7 +14,7 @@ from typing import Final
 
 from starlette.responses import HTMLResponse, Response
 
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.text.invisible_chars import escape_invisible
 from server.admin import approvals
 from server.admin.diff import collapse_whitespace

@@ -14,7 +14,7 @@ from typing import Final
 from capabilities import base64url
 from capabilities._passkeys import Passkey
 from execution.ports import Clock
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 from server.configuration.settings import Settings
 
 IDLE_S: Final = 15 * 60.0

@@ -19,7 +19,7 @@ from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
 from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
-from execution.store.acts import OperatorAct
+from execution.store._commands.acts import OperatorAct
 from execution.views._cancellation import describe_cancellation
 from execution.views.review_case import load_review_case
 from server.admin import approvals

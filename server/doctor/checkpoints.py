@@ -10,7 +10,7 @@ from typing import Final
 from _remit import _platform
 from capabilities.errors import CapabilityError, KeyFileError
 from execution.ports import Severity, Symptom
-from execution.store.journal import count_events
+from execution.store._commands.journal import count_events
 from execution.text.timestamps import format_age
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import describe_key_file_error

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.store import acts, authority
+from execution.store._access import authority
+from execution.store._commands import acts
 from execution.store.connection import Connection
 from server.admin.tokens import is_signed
 from server.configuration.roles import OperatorVerb

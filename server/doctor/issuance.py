@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.store import authority
+from execution.store._access import authority
 from server.admin.tokens import ISSUED_LINES_MAX, issued_log_file, read_issued_log
 from server.configuration.home_role import has_role
 from server.installation import Installation

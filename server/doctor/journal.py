@@ -9,15 +9,18 @@ from typing import Final
 
 from execution.policy.restrictions import lifted_without_signature
 from execution.ports import Severity, Symptom
-from execution.store import archives, authority, diagnostics, erased, periodic_jobs, registry
-from execution.store.authority import Restriction
+from execution.store._access import authority
+from execution.store._access.authority import Restriction
+from execution.store._commands import registry
+from execution.store._commands.registry import ByDefinition
+from execution.store._fleet import periodic_jobs
+from execution.store._fleet.periodic_jobs import JobRun
+from execution.store._maintenance import archives, diagnostics, erased
+from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.connection import Connection
-from execution.store.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.errors import StoreError, StoreUnusable
 from execution.store.incarnation import has_changed
 from execution.store.opening import HEAD
-from execution.store.periodic_jobs import JobRun
-from execution.store.registry import ByDefinition
 from execution.text.timestamps import format_age
 from server.admin.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
 from server.admin.upgrade import format_counts

@@ -11,8 +11,8 @@ from typing import Final
 from capabilities.errors import KeyFileError
 from execution.policy.signed_acts import signature_problem
 from execution.ports import Severity, Symptom
-from execution.store import acts, journal
-from execution.store.acts import OperatorAct
+from execution.store._commands import acts, journal
+from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
 from server.admin.key_rotation import key_set_digest
 from server.agent_api.results import format_time

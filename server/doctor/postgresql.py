@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.store import _server_probes as probes
-from execution.store import diagnostics, history
-from execution.store.diagnostics import ServerCondition
-from execution.store.engine import display_name
-from execution.store.history import ServerWitness, SynchronousStandbys
+from execution.store._drivers import history
+from execution.store._drivers import server_probes as probes
+from execution.store._drivers.engine import display_name
+from execution.store._drivers.history import ServerWitness, SynchronousStandbys
+from execution.store._maintenance import diagnostics
+from execution.store._maintenance.diagnostics import ServerCondition
 from execution.store.opening import HEAD
 from server.installation import Installation
 from server.jobs.archive import archive_folder

@@ -35,10 +35,10 @@ from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF
 from execution.proposal import CommandView
-from execution.store import authority
-from execution.store.authority import Grant, Restriction
+from execution.store._access import authority
+from execution.store._access.authority import Grant, Restriction
+from execution.store._maintenance.diagnostics import SQLITE_VERSION
 from execution.store.connection import Connection
-from execution.store.diagnostics import SQLITE_VERSION
 from execution.views.titles import TITLE_FIELD
 from server.agent_api.results import format_time, full_status
 from server.configuration.loader import Config, ConfigError, ConfigSecret

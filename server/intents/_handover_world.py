@@ -37,7 +37,7 @@ from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
 from execution.simulation.monitors.witness import Invariant
-from execution.store import authority
+from execution.store._access import authority
 from execution.store.writer import Store
 from execution.views._read_back import notices_of
 from server.intents._connectors.clients import ConnectorClients

@@ -17,7 +17,7 @@ from adapters.webhook import WebhookEndpoint
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Artifacts, Clock, Ports
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.writer import Store
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret
 from server.configuration.sandbox_timings import time_scale_of

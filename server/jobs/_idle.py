@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from execution.store._idle_poll import IDLE_MAX_MS, IdlePoll
+from execution.store._batches.idle_poll import IDLE_MAX_MS, IdlePoll
 from server.installation import Installation
 
 

@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from execution.ports.alerts import Alert
-from execution.store import _loosening_log
-from execution.store._loosening_log import Loosening
+from execution.store._approvals import loosening_log
+from execution.store._approvals.loosening_log import Loosening
 from execution.store.connection import Connection
 from server.configuration._tool_modes import ToolMode, describe_loosening, tool_modes
 from server.configuration.loader import ConfigError
@@ -41,29 +41,29 @@ class ModeWatch:
                 if self._seen.get(name) == version:
                     continue
                 tools = tool_modes(read_toml(server_text(config, name, path) or "", str(path)))
-                await self._at.store.transact(partial(self._record, name, tools), locks=_loosening_log.LOCKS)
+                await self._at.store.transact(partial(self._record, name, tools), locks=loosening_log.LOCKS)
                 self._seen[name] = version
 
     def _record(self, server: str, tools: dict[str, ToolMode], conn: Connection) -> None:
         now_ms = self._at.clock.now_ms()
-        known = _loosening_log.load_modes(conn)
+        known = loosening_log.load_modes(conn)
         before = known.get(server, {})
         if change := describe_loosening(before, tools):
             text = f"The tools of {server} are less restricted. {change}"
             advice = f"To reverse it, run `remit wrap {server}` with --ask TOOL or --off TOOL, and then `remit up`."
-            _loosening_log.add(conn, Loosening(kind="mode", subject=server, at_ms=now_ms, text=text, advice=advice))
+            loosening_log.add(conn, Loosening(kind="mode", subject=server, at_ms=now_ms, text=text, advice=advice))
         removed = dict.fromkeys(before, "off")
         modes = removed | {call: tool.mode for call, tool in tools.items()}
         if modes != before:
-            _loosening_log.save_modes(conn, known | {server: modes}, now_ms)
+            loosening_log.save_modes(conn, known | {server: modes}, now_ms)
 
 
 async def loosening_alerts(at: Installation, now_ms: int) -> list[Alert]:
     """Return one alert for the notices that no worker has sent yet, and record them as sent."""
-    if all(each.is_alerted for each in await at.store.read(_loosening_log.load)):
+    if all(each.is_alerted for each in await at.store.read(loosening_log.load)):
         return []
-    claim = partial(_loosening_log.claim_unalerted, now_ms=now_ms)
-    notices = await at.store.transact(claim, locks=_loosening_log.LOCKS)
+    claim = partial(loosening_log.claim_unalerted, now_ms=now_ms)
+    notices = await at.store.transact(claim, locks=loosening_log.LOCKS)
     changes = "a change lets" if len(notices) == 1 else f"{len(notices)} changes let"
     lines = tuple(f"{each.text} {each.advice}" for each in notices)
     return [Alert(kind=KIND, summary=f"{changes} agents do more", lines=lines)] if notices else []

@@ -8,10 +8,11 @@ from functools import partial
 from typing import Final
 
 from execution.core._attachments import sealed_digest
-from execution.store import _name_index, registry
-from execution.store._name_index import RootRow, Write
+from execution.store._commands import registry
+from execution.store._commands.registry import PageCursor
+from execution.store._objects import name_index
+from execution.store._objects.name_index import RootRow, Write
 from execution.store.connection import Connection
-from execution.store.registry import PageCursor
 from execution.views._changed_objects import changed_objects, indexed_names
 from server.installation import Installation
 from server.jobs import schedule
@@ -53,9 +54,9 @@ async def index_next_batch(at: Installation) -> bool:
     """Index the next commands, and the unfinished ones that have changed. Return whether more may be waiting."""
     now_ms = at.clock.now_ms()
     progress = await at.store.read(partial(load_progress, tenant=at.tenant, now_ms=now_ms))
-    watched = await at.store.read(partial(_name_index.roots_by_id, command_ids=list(progress.unfinished)))
+    watched = await at.store.read(partial(name_index.roots_by_id, command_ids=list(progress.unfinished)))
     following = await at.store.read(
-        partial(_name_index.roots_after, tenant=at.tenant, after=progress.last, limit=COMMANDS_PER_BATCH)
+        partial(name_index.roots_after, tenant=at.tenant, after=progress.last, limit=COMMANDS_PER_BATCH)
     )
     settled = [row for row in following if row.created_at_ms <= now_ms - SETTLED_MS]
     changed = [row for row in watched if row.version != progress.unfinished[row.command_id]]
@@ -80,7 +81,7 @@ async def _index_command(at: Installation, row: RootRow) -> None:
     saga = await at.store.read(lambda conn: registry.load_saga(conn, row.command_id))
     names = await asyncio.to_thread(lambda: sorted(indexed_names(changed_objects(saga))))
     write = Write(row.written_at_ms, row.command_id)
-    add = partial(_name_index.add, tenant=at.tenant, write=write, document=sealed_digest(saga.root.params))
+    add = partial(name_index.add, tenant=at.tenant, write=write, document=sealed_digest(saga.root.params))
     for first in range(0, len(names), NAMES_PER_TRANSACTION):
         part = names[first : first + NAMES_PER_TRANSACTION]
-        await at.store.transact(partial(add, names=part), locks=_name_index.LOCKS)
+        await at.store.transact(partial(add, names=part), locks=name_index.LOCKS)

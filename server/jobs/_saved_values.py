@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from execution.core._undo import SAVED_MS
-from execution.store import artifacts
-from execution.store._saved_values import expired_saved_values
+from execution.store._commands import artifacts
+from execution.store._commands.saved_values import expired_saved_values
 from execution.store.connection import Connection
 from server.installation import Installation
 from server.jobs import schedule

@@ -8,8 +8,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from execution.ports import Ports
-from execution.store import _server_checks, authority
-from execution.store._server_checks import ServerCheck
+from execution.store._access import authority
+from execution.store._fleet import server_checks
+from execution.store._fleet.server_checks import ServerCheck
 from server.installation import Installation
 
 if TYPE_CHECKING:
@@ -62,8 +63,8 @@ class ServerWatch:
         if finding is None or (finding == schedule.recorded and not contact):
             return
         check = ServerCheck(server=server, place=place, at_ms=at.clock.now_ms(), code=finding.code, tools=finding.tools)
-        save = partial(_server_checks.save, check=check, servers=at.catalog.servers)
-        await at.store.transact(save, locks=_server_checks.LOCKS)
+        save = partial(server_checks.save, check=check, servers=at.catalog.servers)
+        await at.store.transact(save, locks=server_checks.LOCKS)
         is_down = bool(finding.code) and not finding.tools
         schedule.recorded = finding
         schedule.contact_at_s = at.clock.boot_s() + (schedule.retry_s if is_down else CONTACT_EVERY_S)

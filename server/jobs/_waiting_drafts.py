@@ -18,7 +18,7 @@ from execution.engine.performer import Performer
 from execution.engine.throttle import Throttle
 from execution.ports import Ports
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V3
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.errors import Stale, StoreError
 from server.installation import Installation
 from server.jobs import schedule

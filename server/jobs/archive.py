@@ -22,13 +22,16 @@ from execution.admin.erasure import erase
 from execution.admin.operations import OperationRefused
 from execution.admin.retention import archive_finished_commands
 from execution.core.events import JournalEvent, canonical
-from execution.store import archives, artifacts, history, journal, periodic_jobs
-from execution.store.artifacts import Artifact
+from execution.store._commands import artifacts, journal
+from execution.store._commands.artifacts import Artifact
+from execution.store._commands.journal import JournalEntry
+from execution.store._commands.leaves import MerkleLeaf
+from execution.store._drivers import history
+from execution.store._fleet import periodic_jobs
+from execution.store._maintenance import archives
+from execution.store._maintenance.diagnostics import truncate_wal
 from execution.store.connection import Connection
-from execution.store.diagnostics import truncate_wal
 from execution.store.errors import StoreError, StoreUnavailable, StoreUnusable
-from execution.store.journal import JournalEntry
-from execution.store.leaves import MerkleLeaf
 from execution.store.opening import open_store, read_without_migrating
 from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config

@@ -14,10 +14,10 @@ from execution.core.events import canonical
 from execution.engine.throttle import Throttle
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
-from execution.store import periodic_jobs
+from execution.store._commands.registry import PageCursor
+from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from execution.store.registry import PageCursor
 from server.configuration.loader import Config, ConfigError
 from server.installation import Installation
 from server.jobs import schedule

@@ -41,12 +41,12 @@ from execution.integrity.checkpoint import (
 )
 from execution.integrity.inclusion import IncludedEvent, build_proof_document
 from execution.policy.restrictions import freeze_everything
-from execution.store import journal
-from execution.store._idle_poll import IdlePoll
+from execution.store._batches.idle_poll import IdlePoll
+from execution.store._commands import journal
+from execution.store._commands.leaves import MerkleLeaf
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import current_incarnation
-from execution.store.leaves import MerkleLeaf
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.installation import Installation
 from server.jobs import lease, schedule

@@ -23,14 +23,17 @@ from execution.core.command import Command
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.ports.alerts import Alert, Notifier
-from execution.store import pending, periodic_jobs, registry, token_replays
-from execution.store._readiness import StuckWrite, observation_at, stuck_writes
+from execution.store._access import token_replays
+from execution.store._access.token_replays import ReplayedToken
+from execution.store._approvals import pending
+from execution.store._approvals.pending import APPROVAL, PendingGroup
+from execution.store._approvals.readiness import StuckWrite, observation_at, stuck_writes
+from execution.store._commands import registry
+from execution.store._commands.journal import last_position
+from execution.store._fleet import periodic_jobs
+from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.connection import Connection
-from execution.store.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.errors import StoreError
-from execution.store.journal import last_position
-from execution.store.pending import APPROVAL, PendingGroup
-from execution.store.token_replays import ReplayedToken
 from execution.text.timestamps import format_timestamp
 from server.configuration.policy import lowest_risk_minimum
 from server.configuration.settings import Settings

@@ -12,7 +12,8 @@ from typing import Final
 
 from execution.catalog import Catalog
 from execution.ports.alerts import Alert
-from execution.store import outages, periodic_jobs, registry
+from execution.store._commands import registry
+from execution.store._fleet import outages, periodic_jobs
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.timestamps import format_timestamp

@@ -23,7 +23,7 @@ from execution.ports.alerts import Alert, Notifier
 from execution.ports.monitoring import PageReport, ReceivesReports
 from execution.sagas.publishing.monitoring import article_check_key
 from execution.sagas.publishing.purge_urls import live_url
-from execution.store import objects
+from execution.store._objects import objects
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server.installation import Installation

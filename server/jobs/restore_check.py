@@ -11,7 +11,10 @@ from functools import partial
 from typing import Final
 
 from execution.ports import Clock, IdGenerator
-from execution.store import artifacts, erased, history, incarnation
+from execution.store import incarnation
+from execution.store._commands import artifacts
+from execution.store._drivers import history
+from execution.store._maintenance import erased
 from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.writer import Store
 from server.configuration.loader import Config

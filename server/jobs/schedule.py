@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core.events import canonical
-from execution.store import periodic_jobs
+from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 
 APART_MS: Final = 10_000

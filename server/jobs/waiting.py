@@ -9,7 +9,7 @@ from execution.core._attachments import SEALED
 from execution.core._groups import is_group
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import parse_params
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
 from execution.views._change_lists import plan_sum

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from execution.store import authority
+from execution.store._access import authority
 from server.exits import CommandFailed
 from server.installation import Installation
 from server.machine import SystemClock

@@ -18,9 +18,9 @@ from typing import Final
 from capabilities.errors import KeyFileError
 from capabilities.jwks import load_key_set
 from execution.ports import Clock
-from execution.store.engine import database_path
+from execution.store._drivers.engine import database_path
+from execution.store._fleet.periodic_jobs import last_seen_ms, record_running
 from execution.store.errors import StoreError
-from execution.store.periodic_jobs import last_seen_ms, record_running
 from execution.store.writer import Store
 
 WORKER_SEEN_S: Final = 30

@@ -21,8 +21,14 @@ from execution.core.events import FactType
 from execution.core.states import TERMINAL, State
 from execution.core.transitions import Trigger
 from execution.ports import Clock
-from execution.store.counters import CounterPosition, EventCounts, UnfinishedStats, current_position, read_metrics
-from execution.store.diagnostics import Backlog, wal_bytes
+from execution.store._maintenance.counters import (
+    CounterPosition,
+    EventCounts,
+    UnfinishedStats,
+    current_position,
+    read_metrics,
+)
+from execution.store._maintenance.diagnostics import Backlog, wal_bytes
 from execution.store.writer import Store
 from server.agent_api.errors import KNOWN_CODES, standard_refusal
 from server.transport.http_guard import HttpRefused, RequestGuard, as_asgi_app, require_method

@@ -39,7 +39,7 @@ from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import read_private_file
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from execution.admin.operations import OperationRefused
-from execution.store import _refresh_rotations, authority, refresh_tokens
+from execution.store._access import authority, refresh_rotations, refresh_tokens
 from execution.store.connection import Connection
 from server.admin import _own_agents, connectors, tokens
 from server.admin.connectors import ClientRegistration, ConsentRequest, principal_of, sha256
@@ -248,7 +248,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         def rotate_in_transaction(conn: Connection) -> bool:
             rotated = refresh_tokens.rotate(conn, decision.dec, old_sha256=old, new_sha256=new)
             if rotated and old is not None:
-                rotation = _refresh_rotations.RefreshRotation(
+                rotation = refresh_rotations.RefreshRotation(
                     old_sha256=old,
                     new_sha256=new,
                     decision_id=decision.dec,
@@ -256,7 +256,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
                     uses_spent=decision.spent.uses,
                     at_ms=now_ms,
                 )
-                _refresh_rotations.record(conn, rotation, keep_since_ms=self._grace_start_ms())
+                refresh_rotations.record(conn, rotation, keep_since_ms=self._grace_start_ms())
             return rotated
 
         request = self._token_request(grant.client_id, decision)
@@ -269,11 +269,11 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         """Return the current tokens without counting them again, or None if the grant's grace period has ended."""
         since_ms = self._grace_start_ms()
         rotation = await self._at.store.read(
-            lambda conn: _refresh_rotations.current_after(conn, decision.dec, sha256(grant.token), since_ms=since_ms)
+            lambda conn: refresh_rotations.current_after(conn, decision.dec, sha256(grant.token), since_ms=since_ms)
         )
         if rotation is None and self._settings.connectors.refresh_grace_s and _own_agents.is_personal(decision):
             rotation = await self._at.store.read(
-                lambda conn: _refresh_rotations.unused_successor(conn, decision.dec, sha256(grant.token))
+                lambda conn: refresh_rotations.unused_successor(conn, decision.dec, sha256(grant.token))
             )
         if rotation is None:
             return None

@@ -29,7 +29,7 @@ from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keys import VerificationKey, load_client_key
 from capabilities.narrowing import narrow_request
 from capabilities.strict_json import StrictJsonError
-from execution.store import authority
+from execution.store._access import authority
 from execution.store.errors import StoreError
 from server.admin import tokens
 from server.agent_api.errors import Refusal

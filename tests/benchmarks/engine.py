@@ -26,7 +26,7 @@ from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from tests.benchmarks.measure import STEPS, Measured, measure

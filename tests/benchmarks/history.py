@@ -19,7 +19,10 @@ from execution.api._undo_guard import _was_replaced
 from execution.core._undo_projection import UndoProjection
 from execution.core.identity import generation_suffix
 from execution.sagas.publishing.take_over import check_take_over
-from execution.store import _name_index, _rule_totals, registry, schema
+from execution.store import schema
+from execution.store._approvals import rule_totals
+from execution.store._commands import registry
+from execution.store._objects import name_index
 from server.admin.approval_rules import list_rules
 from server.admin.names import resolve_id
 from server.agent_api._earlier_edits import earlier_edits
@@ -98,8 +101,8 @@ def copied_value(column, kind, name):
 def index_rows(tenant, root_id, numbers, conn):
     """Index each copy as the change of another row of one table."""
     for number in numbers:
-        write = _name_index.Write(number, copy_id(root_id, number))
-        _name_index.add(conn, tenant, write, ["customer", f"customer {number}"], None)
+        write = name_index.Write(number, copy_id(root_id, number))
+        name_index.add(conn, tenant, write, ["customer", f"customer {number}"], None)
 
 
 def backdate(conn):
@@ -154,7 +157,7 @@ class History(Shop):
                 await store.transact(partial(copy_commands, root_id, kind, numbers))
             numbers = range(first + 1, min(first + BATCH, size) + 1)
             await store.transact(partial(index_rows, self.at.tenant, next(iter(self.originals)), numbers))
-            with patch.object(_rule_totals, "STORED_APPROVALS_MAX", 3 * BATCH):  # real calls keep the totals current
+            with patch.object(rule_totals, "STORED_APPROVALS_MAX", 3 * BATCH):  # real calls keep the totals current
                 await store.transact(partial(view.rule.is_within_budget, now_ms=self.at.clock.now_ms()))
         while await index_next_batch(self.at):
             pass

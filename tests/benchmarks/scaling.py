@@ -13,7 +13,8 @@ from unittest.mock import patch
 
 from capabilities.details import GrantAction
 from execution.core.states import State
-from execution.store import registry, workers
+from execution.store._commands import registry
+from execution.store._fleet import workers
 from server.admin.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.bus import open_bus

@@ -8,9 +8,9 @@ from sqlalchemy import Connection
 
 from execution.core.command import SagaState
 from execution.core.unit_of_work import UnitOfWork
-from execution.store import authority
+from execution.store._access import authority
+from execution.store._commands.units import apply_unit
 from execution.store.opening import open_store
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 from tests.benchmarks import noop
 from tests.benchmarks.measure import STEPS, Measured, measure

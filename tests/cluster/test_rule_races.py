@@ -14,7 +14,7 @@ import psycopg
 import pytest
 
 from execution.engine import attempts, gates, leased_saga, rule_approval
-from execution.store import _pipeline, postgresql
+from execution.store._drivers import pipeline, postgresql
 from server import database_clock
 from server.jobs import restore_check
 from tests.e2e.test_approval_rules import SMALL, Shop, shop  # noqa: F401 (a fixture)
@@ -147,7 +147,7 @@ async def test_approval_withdrawal_racing_with_the_fence_is_reported_as_too_late
 
 
 async def test_each_guard_reads_in_one_round_trip(ruled, monkeypatch):
-    trips, apply, send = [], leased_saga._apply_guarded, _pipeline.PipelinedConnection.send
+    trips, apply, send = [], leased_saga._apply_guarded, pipeline.PipelinedConnection.send
 
     def counting(guard, conn, unit):
         driver, sent = conn.connection.dbapi_connection, []

@@ -13,7 +13,7 @@ import pytest
 from _remit._moved import MOVED, RENAMED, definitions
 from execution.bus import fair_queue
 from execution.core import kinds
-from execution.store import pending
+from execution.store._approvals import pending
 from tests.repo.tree import ROOT
 
 

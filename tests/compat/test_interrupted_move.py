@@ -4,7 +4,7 @@ import pytest
 from sqlalchemy import inspect
 
 from execution.store import schema
-from execution.store.engine import database_url, writer_engine
+from execution.store._drivers.engine import database_url, writer_engine
 from execution.store.opening import HEAD, VERSION_TABLE
 from tests.compat.conftest import run_with
 from tests.compat.test_released_home import ReleasedHome

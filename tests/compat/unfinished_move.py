@@ -4,6 +4,7 @@ import os
 import sys
 
 from execution.store.transfer import JournalTransfer
+
 from server.cli.main import run
 
 if __name__ == "__main__":

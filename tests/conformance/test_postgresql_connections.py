@@ -7,7 +7,8 @@ from contextlib import AsyncExitStack
 import psycopg
 import pytest
 
-from execution.store import _pool, authority
+from execution.store._access import authority
+from execution.store._drivers import pool
 from execution.store.errors import StoreUnavailable
 from execution.store.opening import open_store
 from tests.services import wait_until
@@ -66,7 +67,7 @@ async def test_busy_processes_leave_a_connection_for_the_emergency_stop(server, 
     stores = [await new_store() for _ in range(4)]
     await asyncio.gather(*(burst(store, number) for number, store in enumerate(stores)))
     assert server.sql("SELECT count(*) FROM commands WHERE parent_id IS NULL", "small") == [(32,)]
-    await asyncio.to_thread(wait_until, lambda: connections(server) <= 9 - _pool.SPARE, timeout_s=WAIT_S)
+    await asyncio.to_thread(wait_until, lambda: connections(server) <= 9 - pool.SPARE, timeout_s=WAIT_S)
     operator = await new_store()
     assert await operator.transact(lambda conn: authority.restrict(conn, "freeze:all", reason="", by="o", now_ms=NOW))
 
@@ -84,7 +85,7 @@ async def test_pool_size_limits_the_connections(server, new_store, size):
 
 
 async def test_idle_connections_are_closed_except_for_one(server, new_store, monkeypatch):
-    monkeypatch.setattr(_pool, "IDLE_MAX_S", 0.2)
+    monkeypatch.setattr(pool, "IDLE_MAX_S", 0.2)
     store, together = await new_store(), threading.Barrier(3)
 
     def meet(conn):
@@ -109,7 +110,7 @@ async def test_the_first_connection_waits_until_the_server_has_room(server, url,
 
 
 async def test_a_server_that_stays_full_gives_an_error_that_names_the_setting(server, new_store, monkeypatch):
-    monkeypatch.setattr(_pool, "WAIT_MAX_S", 0.3)
+    monkeypatch.setattr(pool, "WAIT_MAX_S", 0.3)
     server.sql(LIMITS["role"].format(0))
     with pytest.raises(StoreUnavailable, match=r"no free connection.*pool_size"):
         await new_store()

@@ -16,8 +16,10 @@ from execution.core.unit_of_work import CommitUnit
 from execution.engine.leased_saga import _apply_guarded
 from execution.engine.orchestrator import run_saga
 from execution.settings import EngineSettings, TenantQuotas
-from execution.store import _concurrent_executor, incarnation, registry
-from execution.store._jobs import PrefetchingWork, UnitWork
+from execution.store import incarnation
+from execution.store._batches import concurrent_executor
+from execution.store._batches.jobs import PrefetchingWork, UnitWork
+from execution.store._commands import registry
 from execution.store.errors import CommandNotFound, Stale
 from execution.store.opening import open_store
 from server.machine import UlidGenerator
@@ -161,7 +163,7 @@ async def test_a_guard_that_catches_errors_cannot_hide_that_its_unit_was_not_wri
 
 
 async def test_commits_of_one_saga_keep_their_order(store, monkeypatch):
-    monkeypatch.setitem(_concurrent_executor._JOBS_MAX, _concurrent_executor._BatchKind.UNITS, 3)
+    monkeypatch.setitem(concurrent_executor._JOBS_MAX, concurrent_executor._BatchKind.UNITS, 3)
     saga, units = await accept(store, "cmd_1"), []
     for _ in range(20):
         unit, saga = noted(saga)

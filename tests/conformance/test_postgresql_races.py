@@ -13,11 +13,14 @@ from execution.admission.intake import Intake
 from execution.catalog import Catalog, Plan
 from execution.core.states import Phase
 from execution.settings import EngineSettings, TenantQuotas
-from execution.store import authority, locking, postgresql, registry
+from execution.store._access import authority
+from execution.store._commands import registry
+from execution.store._commands.units import apply_unit
+from execution.store._drivers import postgresql
+from execution.store._sql import locking
+from execution.store._sql.statements import execute_one, fetch
 from execution.store.errors import FenceRefused, Stale, StoreUnavailable, UnknownCommit
 from execution.store.opening import open_store
-from execution.store.statements import execute_one, fetch
-from execution.store.units import apply_unit
 from server.machine import SystemClock, UlidGenerator
 from tests.benchmarks.engine import INTENT, proposal, proposer
 from tests.services import wait_until

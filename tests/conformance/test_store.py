@@ -22,22 +22,12 @@ from execution.core.orphan import orphan_facts
 from execution.core.states import ApprovalState, AttemptSettlement, EffectClass, ReviewKind, State, Verdict
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.engine.throttle import Pause
-from execution.store import (
-    _deliveries,
-    acts,
-    artifacts,
-    authority,
-    incarnation,
-    journal,
-    outbox,
-    pauses,
-    pending,
-    refusals,
-    registry,
-    schema,
-    token_replays,
-    usage,
-)
+from execution.store import incarnation, schema
+from execution.store._access import authority, refusals, token_replays, usage
+from execution.store._approvals import pending
+from execution.store._commands import acts, artifacts, deliveries, journal, outbox, registry
+from execution.store._commands.units import apply_unit
+from execution.store._fleet import pauses
 from execution.store.errors import (
     ArtifactTooLarge,
     DuplicateRow,
@@ -48,7 +38,6 @@ from execution.store.errors import (
     Stale,
 )
 from execution.store.opening import open_store
-from execution.store.units import apply_unit
 from execution.store.writer import Store
 from tests.integration.world import eventually
 from tests.unit.execution.store import building
@@ -803,7 +792,7 @@ async def test_orphan_gets_one_review_whose_ruling_holds_until_the_object_change
 
 
 async def test_a_delivery_is_recorded_once_and_only_for_its_command(store: Store) -> None:
-    record = partial(_deliveries.record_delivery, root_id="cmd_a", now_ms=NOW)
-    await asyncio.gather(*(store.transact(record, locks=_deliveries.LOCKS) for _ in range(3)))
-    found = [await store.read(partial(_deliveries.is_delivered, root_id=each)) for each in ("cmd_a", "cmd_b")]
+    record = partial(deliveries.record_delivery, root_id="cmd_a", now_ms=NOW)
+    await asyncio.gather(*(store.transact(record, locks=deliveries.LOCKS) for _ in range(3)))
+    found = [await store.read(partial(deliveries.is_delivered, root_id=each)) for each in ("cmd_a", "cmd_b")]
     assert found == [True, False]

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from execution.store import engine
+from execution.store._drivers import engine
 from server.cli.main import main
 
 LATER_S: Final = 3.0

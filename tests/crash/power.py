@@ -21,7 +21,8 @@ from typing import Any, Final
 import sqlalchemy as sa
 
 from execution.core.states import ApprovalState
-from execution.store import incarnation, journal, registry, schema
+from execution.store import incarnation, schema
+from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import open_store

@@ -20,8 +20,10 @@ from sqlalchemy import select
 from capabilities.issuer import TokenRequest
 from capabilities.token import Claims
 from execution.core.command import Command
-from execution.store import authority, registry, schema
-from execution.store.authority import StoredDecision
+from execution.store import schema
+from execution.store._access import authority
+from execution.store._access.authority import StoredDecision
+from execution.store._commands import registry
 from execution.store.connection import Connection
 from server.admin import tokens as issuing
 from server.admin.signing import acting_with_key

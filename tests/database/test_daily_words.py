@@ -28,7 +28,7 @@ async def shop(lite, tmp_path):
 async def running(desk):
     """Like `connected`, whose worker sends no heartbeats, but with that worker listed."""
     async with connected(desk) as agent:
-        with patch("execution.store.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
+        with patch("execution.store._fleet.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
             yield agent
 
 

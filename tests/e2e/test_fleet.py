@@ -10,8 +10,8 @@ from unittest.mock import patch
 import pytest
 
 from execution.core.events import FactType
-from execution.store import intent_files
-from execution.store.intent_files import IntentFile
+from execution.store._fleet import intent_files
+from execution.store._fleet.intent_files import IntentFile
 from execution.store.rate_limits import Rate
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation

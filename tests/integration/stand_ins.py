@@ -27,7 +27,7 @@ from execution.engine.throttle import Throttle, ThrottleRules
 from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import Proposal
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from tests.integration.world import (

@@ -19,7 +19,8 @@ from execution.proposal import IntakeRefused
 from execution.sagas.publishing import saga as publish_article
 from execution.sagas.publishing.plan import SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
-from execution.store import authority, incarnation
+from execution.store import incarnation
+from execution.store._access import authority
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.world import PROPOSER, World, decided, proposal
 

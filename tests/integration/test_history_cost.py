@@ -19,18 +19,12 @@ from sqlalchemy import select
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.core._order import WriteOrder
 from execution.core.identity import generation_suffix
-from execution.store import (
-    _rule_totals,
-    _saved_values,
-    _tool_calls,
-    _turns,
-    _undone,
-    acts,
-    authority,
-    counters,
-    registry,
-    schema,
-)
+from execution.store import schema
+from execution.store._access import authority
+from execution.store._approvals import rule_totals
+from execution.store._commands import acts, registry, saved_values, turns
+from execution.store._maintenance import counters
+from execution.store._objects import tool_calls, undone
 from execution.views._kept_drafts import earlier_kept_drafts
 from server.agent_api._earlier_edits import earlier_edits
 from server.agent_api.tools import IncomingToolCall
@@ -41,7 +35,7 @@ from tests.operating.visitor import Visitor
 from tests.sampling import sampled
 
 EARLY, LATE = 100, sampled(1_000, full=3_000)
-CALLS = _rule_totals.CORRECTIONS_MAX
+CALLS = rule_totals.CORRECTIONS_MAX
 """Enough calls to include the occasional update of a rule's totals."""
 GROWTH_MAX = 1.2
 COPIES_MAX = 100
@@ -129,7 +123,7 @@ class Agent:
 
     async def work_after(self, count, template):
         await self.copy_until(count, template)
-        for _ in range(2 + count // _rule_totals.STORED_APPROVALS_MAX):  # the copies arrive as one backlog
+        for _ in range(2 + count // rule_totals.STORED_APPROVALS_MAX):  # the copies arrive as one backlog
             await self.call()
         before = await self.work_so_far()
         for _ in range(CALLS):
@@ -190,8 +184,8 @@ async def test_revisions_status_and_routine_checks_do_not_read_earlier_calls(ste
 
     def checks(conn):
         root = registry.find(conn, template)
-        assert not _tool_calls.was_last_rejected(conn, root, since_ms=0)
-        assert not _tool_calls.has_unknown_outcome(conn, root, root.created_at_ms)
+        assert not tool_calls.was_last_rejected(conn, root, since_ms=0)
+        assert not tool_calls.has_unknown_outcome(conn, root, root.created_at_ms)
         assert not registry.active_roots_by_definition(conn, but=[("OTHER", 1)], due_before_ms=root.created_at_ms)
         scope = RevocationScope(tenant=root.tenant, kind=RevocationKind.DECISION, value=root.decision_id)
         assert not authority.roots_under(conn, scope)
@@ -227,18 +221,18 @@ async def test_the_inbox_and_lookups_do_not_read_earlier_calls(steps, shop):  # 
         assert len(acts._recent_rule_acts(conn)) == 1
         assert earlier_edits(conn, root.workflow_id, shop.at.token_file()()) == []
         assert earlier_kept_drafts(conn, root) == ()
-        assert _undone.undone_by(conn, root) is None
-        assert _saved_values.load_saved_values(conn, template).before is None
-        assert not _tool_calls.was_in_rejected_plan(conn, root, since_ms=0)
-        assert not _turns.next_in_line(conn, root.tenant)
+        assert undone.undone_by(conn, root) is None
+        assert saved_values.load_saved_values(conn, template).before is None
+        assert not tool_calls.was_in_rejected_plan(conn, root, since_ms=0)
+        assert not turns.next_in_line(conn, root.tenant)
         assert not any(
-            _turns.read_line(conn, root, order).ahead for order in (WriteOrder.PER_AGENT, WriteOrder.EXCLUSIVE)
+            turns.read_line(conn, root, order).ahead for order in (WriteOrder.PER_AGENT, WriteOrder.EXCLUSIVE)
         )
 
     for count in (250, 1_000):
         await shop.at.store.transact(partial(add_acts, agent.count, count))
         await agent.copy_until(count, template)
-        for _ in range(1 + count // _rule_totals.STORED_APPROVALS_MAX):  # the copies arrive as one backlog
+        for _ in range(1 + count // rule_totals.STORED_APPROVALS_MAX):  # the copies arrive as one backlog
             await agent.call()
         agent.count += 1
         waiting = await shop.refund("o", "2", repeat_of=agent.last, revision=agent.count)

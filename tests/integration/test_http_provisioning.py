@@ -12,7 +12,7 @@ from adapters.sandbox.rest import RequestFaults
 from adapters.sandbox.wire import Response
 from execution.core.events import FactType
 from execution.core.states import Blocker
-from execution.store.journal import saga_chain
+from execution.store._commands.journal import saga_chain
 from execution.views.review_case import build_review_case
 from remit import Secret
 from remit.testing import Harness, OperationRefused

@@ -15,7 +15,7 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from execution.admin.operations import OperationRefused
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from tests.integration.passage import PUBLISH
 from tests.integration.world import PROPOSER, World, proposal, world_at
 

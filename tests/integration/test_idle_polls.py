@@ -8,7 +8,7 @@ import pytest
 
 from execution.engine import worker as worker_module
 from execution.engine.orchestrator import run_saga
-from execution.store._idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll
+from execution.store._batches.idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll
 from tests.integration.passage import CREATE, PUBLISH
 from tests.integration.test_schedules import at, scheduled
 

@@ -9,8 +9,8 @@ from adapters.sandbox.faults import FaultKind
 from execution.admin.inbox import InboundReport, Inbox, InboxRefused, ReceivedReport
 from execution.core.inbound import ReportedOutcome
 from execution.core.states import Verdict
-from execution.store import inbox as stored
-from execution.store import journal
+from execution.store._approvals import inbox as stored
+from execution.store._commands import journal
 from tests.integration.world import CountedIds, World, proposal
 
 

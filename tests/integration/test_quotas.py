@@ -6,7 +6,7 @@ import pytest
 
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.settings import TenantQuotas
-from execution.store.usage import DAY_MS
+from execution.store._access.usage import DAY_MS
 from tests.integration.test_previews import written
 from tests.integration.world import PROPOSER, Process, World, proposal
 

@@ -11,7 +11,7 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.core.states import Verdict
-from execution.store import acts
+from execution.store._commands import acts
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.world import PROPOSER, World, proposal
 from tests.operators import Known, acting

@@ -21,7 +21,7 @@ from execution.proposal import CommandView
 from execution.sagas.publishing.gates import APPROVAL
 from execution.sagas.publishing.mail import NOTIFY
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V4
-from execution.store import authority
+from execution.store._access import authority
 from execution.views.summary import CANCELLED, NOT_RUN
 from server.admin.init_home import create_home
 from server.agent_api.records import StoreRecords

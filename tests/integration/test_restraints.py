@@ -7,7 +7,8 @@ import pytest
 
 from execution.policy.fence import hold_scope
 from execution.policy.restrictions import ENDING, ITSELF, PUT_BACK, freeze_everything, restriction_of
-from execution.store import acts, authority
+from execution.store._access import authority
+from execution.store._commands import acts
 from tests.integration.passage import CREATE
 from tests.integration.world import World
 from tests.operators import acting

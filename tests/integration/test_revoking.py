@@ -7,7 +7,7 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import RevocationResult
-from execution.store import authority
+from execution.store._access import authority
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.world import PROPOSER, World, proposal
 

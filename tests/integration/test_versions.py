@@ -8,7 +8,7 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
 from execution.proposal import IntakeRefused
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH, UPDATE
 from tests.integration.world import PROPOSER, World, proposal
 

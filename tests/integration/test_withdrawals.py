@@ -15,7 +15,7 @@ from execution.core.quiescence import Bounds
 from execution.core.states import Verdict
 from execution.proposal import IntakeRefused
 from execution.sagas.withdrawal.saga import withdrawal_proposal
-from execution.store import journal
+from execution.store._commands import journal
 from tests.integration.passage import CANCEL, INCIDENT, NOTIFY, PUBLISH, TRASH, UNPUBLISH, WITHDRAW
 from tests.integration.world import World, person, proposal, world_at
 

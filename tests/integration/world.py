@@ -53,9 +53,10 @@ from execution.sagas.publishing.plan import PublishSettings, SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.settings import EngineSettings
-from execution.store import artifacts, authority, journal, registry
-from execution.store.batch import StoreJob
-from execution.store.executors import ThreadExecutor
+from execution.store._access import authority
+from execution.store._batches.batch import StoreJob
+from execution.store._batches.executors import ThreadExecutor
+from execution.store._commands import artifacts, journal, registry
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.store.writer import Store

@@ -22,7 +22,7 @@ from execution.admin.operations import OperationRefused
 from execution.core.command import SagaState
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView, Proposal, Proposer
-from execution.store import journal, registry
+from execution.store._commands import journal, registry
 from tests.integration import passage as at
 from tests.integration.world import PROPOSER, World, proposal, world_at
 from tests.pictures import png

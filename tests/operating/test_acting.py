@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from execution.policy import signed_acts
-from execution.store.acts import OperatorAct, recent
+from execution.store._commands.acts import OperatorAct, recent
 from server.app import open_installation
 from server.cli.main import run
 from server.configuration.loader import load_config

@@ -17,10 +17,13 @@ from execution.admin.retention import PAGE, archive_finished_commands
 from execution.core.command import SagaState
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit
-from execution.store import archives, artifacts, counters, periodic_jobs, refusals
+from execution.store._access import refusals
+from execution.store._access.refusals import RefusedProposal
+from execution.store._commands import artifacts
+from execution.store._commands.units import apply_unit
+from execution.store._fleet import periodic_jobs
+from execution.store._maintenance import archives, counters
 from execution.store.opening import open_store
-from execution.store.refusals import RefusedProposal
-from execution.store.units import apply_unit
 from server.app import Installation
 from server.app import open_installation as opened_home
 from server.configuration.loader import child_environment, load_config, own_command

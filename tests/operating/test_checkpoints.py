@@ -15,7 +15,7 @@ import pytest
 
 from capabilities.errors import KeyFileError
 from execution.core.events import GENESIS, chain_hash
-from execution.store import authority
+from execution.store._access import authority
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.jobs import checkpoints

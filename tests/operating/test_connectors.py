@@ -15,7 +15,8 @@ from sqlalchemy import text as sql
 
 from capabilities import base64url
 from capabilities.keys import generate_operator_key, load_operator_key
-from execution.store import authority, registry
+from execution.store._access import authority
+from execution.store._commands import registry
 from server.admin.connectors import CODE_TTL_S, sha256
 from server.admin.init_home import create_home
 from server.agent_api.errors import GatewayRefused

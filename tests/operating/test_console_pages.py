@@ -55,7 +55,7 @@ async def test_command_list_can_be_searched_and_filtered(world, olivia):
 @pytest.mark.parametrize("limit", ["server.console.pages.LISTED_MAX", "execution.views.search.SCANNED_MAX"])
 async def test_paging_lists_each_match_once_with_the_exact_one_first(world, olivia, monkeypatch, limit):
     monkeypatch.setattr(limit, 2)
-    monkeypatch.setattr("execution.store.search.BATCH_MIN", 1)
+    monkeypatch.setattr("execution.store._objects.search.BATCH_MIN", 1)
     oldest, *others = [await world.accepted(proposal(article=f"tea{'s' * count}")) for count in range(6)]
     pages = [await olivia.get("/commands?q=tea")]
     while older := re.search(r'rel="next" href="(.*?)"', pages[-1].text):

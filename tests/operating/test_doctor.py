@@ -19,8 +19,10 @@ import pytest
 
 from capabilities.keys import generate_operator_key, generate_signing_key, save_private_key
 from execution.ports import Severity
-from execution.store import artifacts, incarnation, periodic_jobs
-from execution.store.diagnostics import wal_bytes
+from execution.store import incarnation
+from execution.store._commands import artifacts
+from execution.store._fleet import periodic_jobs
+from execution.store._maintenance.diagnostics import wal_bytes
 from execution.store.opening import open_store
 from server.app import open_for_inspection
 from server.configuration.loader import ConfigError, load_config

@@ -14,7 +14,8 @@ import pytest
 
 from execution.admin.erasure import erase
 from execution.admin.retention import archive_finished_commands
-from execution.store import archives, artifacts
+from execution.store._commands import artifacts
+from execution.store._maintenance import archives
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from tests.desk import Desk

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import typer
 
-from execution.store.token_replays import ReplayedToken, record_replay
+from execution.store._access.token_replays import ReplayedToken, record_replay
 from server.agent_api import gateway
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_for_inspection, open_installation

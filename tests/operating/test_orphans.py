@@ -10,7 +10,7 @@ from adapters.sandbox.faults import FaultKind
 from execution.audit import AuditScope
 from execution.audit.stalled import find_stalled_work
 from execution.policy.signed_acts import TAKING
-from execution.store import acts
+from execution.store._commands import acts
 from server.app import open_for_inspection, open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app

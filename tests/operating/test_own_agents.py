@@ -8,7 +8,8 @@ import pytest
 from capabilities.errors import IssueError
 from execution.core.events import canonical
 from execution.policy.signed_acts import signed_act
-from execution.store import acts, authority
+from execution.store._access import authority
+from execution.store._commands import acts
 from server.admin import tokens
 from server.admin._own_agents import agent_name
 from server.admin.init_home import create_home

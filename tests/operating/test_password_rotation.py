@@ -6,10 +6,10 @@ import uuid
 import psycopg
 import pytest
 
-from execution.store import diagnostics
+from execution.store._drivers.postgresql import connection_parameters
+from execution.store._maintenance import diagnostics
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, record_tick
-from execution.store.postgresql import connection_parameters
 from server.app import open_installation
 from server.bus import bus_server
 from server.configuration.loader import load_config

@@ -14,8 +14,8 @@ import pytest
 import segno
 
 from adapters.desktop import DesktopNotifier
-from execution.store import diagnostics
-from execution.store._outage_log import OutageLog
+from execution.store._batches.outage_log import OutageLog
+from execution.store._maintenance import diagnostics
 from execution.store.errors import StoreUnavailable
 from server.app import open_installation
 from server.cli import _phone, _up_notices

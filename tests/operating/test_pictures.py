@@ -7,7 +7,7 @@ import pytest
 
 from execution.proposal import IntakeRefused
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX
-from execution.store import archives
+from execution.store._maintenance import archives
 from server.agent_api.arguments import ProposePublish, parse_arguments
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.request import publish_proposal

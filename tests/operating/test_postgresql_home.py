@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 
-from execution.store.engine import database_url
+from execution.store._drivers.engine import database_url
+from execution.store._drivers.postgresql import connection_parameters
+from execution.store._sql.statements import fetch
 from execution.store.incarnation import clock_high_ms
 from execution.store.opening import open_store
-from execution.store.postgresql import connection_parameters
-from execution.store.statements import fetch
 from server import machine
 from server.app import open_installation
 from server.configuration.loader import load_config
@@ -82,7 +82,7 @@ def test_connection_errors_name_the_cause_and_leave_no_home(new, owner_url, monk
 
 def test_a_missing_driver_is_named(new, monkeypatch):
     monkeypatch.setenv(VARIABLE, "postgresql://127.0.0.1/remit")
-    monkeypatch.delitem(sys.modules, "execution.store.postgresql")
+    monkeypatch.delitem(sys.modules, "execution.store._drivers.postgresql")
     monkeypatch.setitem(sys.modules, "psycopg", None)
     assert "pip install" in refusal(new, "init")
 

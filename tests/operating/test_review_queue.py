@@ -94,7 +94,7 @@ async def test_high_risk_and_warnings_cannot_be_approved_in_a_selection(world, o
 
 
 async def test_csv_export_is_complete_and_escapes_spreadsheet_formulas(world, office, olivia, monkeypatch):
-    monkeypatch.setattr("execution.store._approval_log.PAGE_ROWS", 2)
+    monkeypatch.setattr("execution.store._approvals.log.PAGE_ROWS", 2)
     titles = ["=1+1", "007", 'Café, "糖";@SUM(1)']
     first, second, third, _ = await waiting(world, *titles, "Undecided")
     await world.approve(first)

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from execution.store.journal import last_position
+from execution.store._commands.journal import last_position
 from execution.views.event_tail import JournalFollower
 from server.cli.watch import EVENTS_SHOWN
 from server.machine import SystemClock

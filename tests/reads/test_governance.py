@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from capabilities._reads import READ_TYPE, split_reads
 from capabilities.errors import CredentialError
 from execution.ports._reads import ReadFailed
-from execution.store import _reads
+from execution.store._reads import reads
 from server.agent_api._read_pages import PAGE_BYTES, pages_of
 from server.console.app import console_app
 from tests.operating.visitor import Visitor
@@ -170,7 +170,7 @@ async def test_operators_see_reads_and_old_ones_are_deleted(room, monkeypatch):
     async def stored_after(skipped_ms):
         monkeypatch.setattr(type(room.at.clock), "now_ms", lambda self: now_ms(self) + skipped_ms)
         await room.runner.purge()
-        return await room.at.store.read(lambda conn: _reads.find(conn, read_id, began_ms))
+        return await room.at.store.read(lambda conn: reads.find(conn, read_id, began_ms))
 
     row = await stored_after(3_601_000)
     assert (row.arguments, row.result, row.result_sha256) == (None, None, listed["result_sha256"])

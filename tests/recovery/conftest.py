@@ -6,7 +6,8 @@ from dataclasses import dataclass, replace
 import pytest
 
 from execution.bus.memory import MemoryBus
-from execution.store import authority, incarnation
+from execution.store import incarnation
+from execution.store._access import authority
 from execution.store.opening import open_store
 from server.app import open_installation
 from server.configuration.loader import load_config

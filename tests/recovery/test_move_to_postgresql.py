@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from execution.store import transfer
+from execution.store._maintenance import transfer
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.opening import open_store
 from server.jobs import archive
@@ -40,11 +40,11 @@ async def test_an_interrupted_move_is_finished_by_running_it_again(hosts, postgr
             assert "Interrupted" in (await a.desk.asks("move-to-postgresql", url)).stdout
         return await opens(source), await opens(url)
 
-    assert await interrupted_at("execution.store.transfer._checksum") == (True, False)
-    assert await interrupted_at("execution.store.transfer.JournalTransfer.retire") == (True, False)
+    assert await interrupted_at("execution.store._maintenance.transfer._checksum") == (True, False)
+    assert await interrupted_at("execution.store._maintenance.transfer.JournalTransfer.retire") == (True, False)
     async with hosts.running("a") as a:
         in_flight = await a.approved("after-the-first-copy")
-    assert await interrupted_at("execution.store.transfer.JournalTransfer.activate") == (False, False)
+    assert await interrupted_at("execution.store._maintenance.transfer.JournalTransfer.activate") == (False, False)
     assert "move-to-postgresql" in (await a.desk.asks("ls")).stdout
     assert await interrupted_at("server.admin.move_to_postgresql._append_database_config") == (False, True)
     done = await a.desk.asks("move-to-postgresql", url)

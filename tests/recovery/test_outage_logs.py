@@ -10,8 +10,8 @@ import pytest
 
 from execution.bus import network
 from execution.engine.worker import Worker
-from execution.store._outage_log import REMINDER_S, OutageLog
-from execution.store.driver_errors import from_driver_error
+from execution.store._batches.outage_log import REMINDER_S, OutageLog
+from execution.store._sql.driver_errors import from_driver_error
 from execution.store.errors import StoreUnavailable
 from server.jobs import heartbeat, restore_check
 from server.machine import SystemClock

@@ -9,7 +9,8 @@ import pytest
 
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.orchestrator import run_saga
-from execution.store import history, incarnation
+from execution.store import incarnation
+from execution.store._drivers import history
 from execution.store.errors import Stale, StoreUnavailable
 from server.jobs import restore_check
 from tests.integration.world import proposal

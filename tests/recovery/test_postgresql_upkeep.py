@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import create_engine
 
 from execution.integrity.checkpoint import JournalHasher
-from execution.store import journal
+from execution.store._commands import journal
 from execution.store.errors import StoreUnavailable
 from server.jobs import archive, lease
 from tests.integration.world import proposal

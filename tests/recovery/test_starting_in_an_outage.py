@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import httpx
 import pytest
 
-from execution.store._reachability import find_outage
+from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreError
 from server import _journal_wait, processes
 from server.configuration.loader import load_config

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from execution.store import history
+from execution.store._drivers import history
 from tests.recovery.test_postgresql_restore import base_backup, dump, needs_review, pg, replicate, restore, url_of
 from tests.sampling import sampled
 

@@ -19,7 +19,7 @@ BROAD_HANDLERS: Final = {
     "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/bus/network.py": "no error of a bus client may stop the process, which polls the journal instead",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
-    "execution/store/_reachability.py": "a thread hands whatever it raised to the task that waits for it",
+    "execution/store/_drivers/reachability.py": "a thread hands whatever it raised to the task that waits for it",
     "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
     "adapters/upstream/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
@@ -38,7 +38,7 @@ AMBIENT_ALLOWED: Final = {
     "adapters/_kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
     "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
     "adapters/wordpress/public_site.py": "a cache-busting parameter; nothing depends on its value",
-    "execution/store/_pool.py": "how long a connection has been idle or awaited; no result depends on it",
+    "execution/store/_drivers/pool.py": "how long a connection has been idle or awaited; no result depends on it",
     "execution/simulation/": "a composition root of its own: chance is seeded, time is virtual",
     "adapters/sandbox/": "the sandbox stands for the world outside, which has clocks of its own",
 }

@@ -62,9 +62,10 @@ from execution.simulation.intents._files import FileWorld
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.report import AnyWorld, run_schedule
 from execution.simulation.scenario import WorldKind as World
-from execution.store import authority, units
+from execution.store._access import authority
+from execution.store._commands import units
+from execution.store._commands.registry import load_saga, locks_of, newest_generation
 from execution.store.errors import LocksHeld
-from execution.store.registry import load_saga, locks_of, newest_generation
 from execution.views.status import build_status
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents._handover_world import HandoverWorld

@@ -20,7 +20,7 @@ from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.schedule import IntentSchedule
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.report import run_all_schedules, run_seeds
-from execution.store import _turns as stored_turns
+from execution.store._commands import turns as stored_turns
 from remit.orders.memory import MemoryShop
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents.worlds import WORLDS

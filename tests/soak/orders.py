@@ -16,7 +16,7 @@ from execution.bus.memory import MemoryBus
 from execution.policy.approvers import Approver, approval_statement
 from execution.simulation.intents.orders import UnreliableShop, inconsistencies, random_order
 from execution.simulation.seeded_machine import seeded_random
-from execution.store import registry
+from execution.store._commands import registry
 from server.agent_api.tools import IncomingToolCall
 from server.app import Installation, open_installation
 from server.configuration.loader import load_config

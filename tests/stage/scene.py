@@ -26,7 +26,7 @@ from execution.ports import Ports
 from execution.proposal import CommandView, Proposal, Proposer
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX
 from execution.settings import EngineSettings
-from execution.store import artifacts, journal
+from execution.store._commands import artifacts, journal
 from execution.views.status import build_status
 from server.admin import approvals
 from server.admin.init_home import create_home

@@ -209,8 +209,9 @@ def _fill_caches():
     """Build what every command would build first: its parser, the journal's SQL and the validators of declarations."""
     from sqlalchemy import create_engine
 
-    from execution.store import opening, statements
-    from execution.store.engine import database_url, writer_engine
+    from execution.store import opening
+    from execution.store._drivers.engine import database_url, writer_engine
+    from execution.store._sql import statements
     from server.cli import main
     from server.intents.declared.schema import DeclarationTable
     from tests.stage import caches

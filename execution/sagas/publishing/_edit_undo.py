@@ -30,8 +30,8 @@ from execution.sagas.publishing._edit_plan import FINAL, PlanWhole, check_base, 
 from execution.sagas.publishing._edit_summary import describe_change, label_of, read_of, value_pairs
 from execution.sagas.publishing.params import ATTACH_TAGS, REF, PublishParams
 from execution.sagas.publishing.target import PUBLISH
-from execution.store import artifacts
-from execution.store._undone import undone_by, undos_of
+from execution.store._commands import artifacts
+from execution.store._objects.undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.text.escaping import escape_text
 

@@ -8,7 +8,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 from execution.admission.history import load_object_history
 from execution.proposal import IntakeRefused
-from execution.store import registry
+from execution.store._commands import registry
 from execution.store.connection import Connection
 
 

@@ -23,7 +23,7 @@ from execution.core.request import Prepared
 from execution.ports import Incident, MailMessage, PublicationRecord
 from execution.simulation.fakes.history import StateHistory
 from execution.simulation.network import RecordedEffect, SimulatedNetwork, SimulatedRequest
-from execution.store import artifacts
+from execution.store._commands import artifacts
 from execution.store.writer import Store
 
 _REF: Final = "artifact://sha256/"

@@ -31,7 +31,8 @@ from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents._watched_schedule import WatchedSchedule
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 from execution.simulation.monitors.witness import Invariant
-from execution.store import authority, schema
+from execution.store import schema
+from execution.store._access import authority
 from execution.store.writer import Store
 
 _FREEZE: Final = "freeze:all"

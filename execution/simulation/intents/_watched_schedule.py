@@ -17,10 +17,11 @@ from execution.simulation.bench import SimulationDatabase
 from execution.simulation.intents.schedule import IntentSchedule
 from execution.simulation.intents.world import IntentWorld
 from execution.simulation.loop import SimulatedProcess
-from execution.store import registry, schema
+from execution.store import schema
+from execution.store._commands import registry
+from execution.store._sql.rows import COMMAND
+from execution.store._sql.statements import CompiledQuery
 from execution.store.connection import Connection
-from execution.store.rows import COMMAND
-from execution.store.statements import CompiledQuery
 from execution.store.writer import Store
 
 _COLUMNS: Final = schema.COMMANDS.c

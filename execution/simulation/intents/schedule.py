@@ -39,8 +39,8 @@ from execution.simulation.loop import Deadlock, SimulatedProcess, TooManySteps, 
 from execution.simulation.monitors.witness import Invariant, Violation
 from execution.simulation.run import ScheduleResult
 from execution.simulation.seeded_machine import SeededIds, SeededJitter, VirtualClock, VirtualWallClock, seeded_random
-from execution.store import journal
-from execution.store.registry import load_saga
+from execution.store._commands import journal
+from execution.store._commands.registry import load_saga
 from execution.store.writer import Store
 
 FAULTS_END_S: Final = 900.0

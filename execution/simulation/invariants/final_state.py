@@ -33,7 +33,8 @@ from execution.simulation.network import HASTE_S, RecordedEffect
 from execution.simulation.next_release import RESERVE
 from execution.simulation.scenario import FaultAction
 from execution.simulation.withdrawals import check_withdrawal, is_publication
-from execution.store import authority, journal, registry
+from execution.store._access import authority
+from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.views.status import build_status
 

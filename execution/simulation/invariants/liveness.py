@@ -25,7 +25,7 @@ from execution.simulation.monitors.witness import Invariant
 from execution.simulation.next_release import UNRESERVED
 from execution.simulation.operators import RULINGS_MAX
 from execution.simulation.scenario import ApprovalBehaviour
-from execution.store import journal, registry
+from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.views.status import build_status
 

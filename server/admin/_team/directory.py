@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.store import _people, authority
+from execution.store._access import authority
+from execution.store._access import people as _people
 from execution.store.connection import Connection
 from server._agent_owners import AgentOwners, agent_of
 from server.admin._invitations import invitation_state, invitations_of

@@ -23,7 +23,8 @@ from execution.core.states import Phase
 from execution.core.verdicts import PERSON
 from execution.policy.approval_rules import RuleState, parse_rules
 from execution.policy.restrictions import ITSELF
-from execution.store import _people, acts, authority, refresh_tokens, registry
+from execution.store._access import authority, people, refresh_tokens
+from execution.store._commands import acts, registry
 from execution.store.connection import Connection
 from server._agent_owners import AgentOwners, agent_of
 from server.admin import tokens
@@ -114,13 +115,13 @@ async def remove_account(at: Installation, name: str, administrator: str = "") -
     remove_operator(at.config.home, name, dry_run=True)
 
     def record(conn: Connection) -> None:
-        removal = _people.Removal(
+        removal = people.Removal(
             name=name,
             at_ms=at.clock.now_ms(),
             aliases=at.config.settings.operator[name].aliases,
             decisions=tuple(each.decision_id for each in decisions_of(at, name, conn)),
         )
-        _people.record_removal(conn, at.ids.new("act"), removal, by=ITSELF, administrator=administrator)
+        people.record_removal(conn, at.ids.new("act"), removal, by=ITSELF, administrator=administrator)
 
     await at.store.transact(record)
     remove_operator(at.config.home, name)
@@ -128,14 +129,14 @@ async def remove_account(at: Installation, name: str, administrator: str = "") -
 
 async def removed_at_ms(at: Installation, name: str) -> int | None:
     """Return when a person of this name was last removed, if ever."""
-    removals = await at.store.read(_people.removals)
+    removals = await at.store.read(people.removals)
     return max((each.at_ms for each in removals if each.name == name), default=None)
 
 
 def decisions_of(at: Installation, name: str, conn: Connection) -> list[authority.StoredDecision]:
     """Return all decisions for the person's agents, whoever signed them."""
     owners = AgentOwners.load(at.config.settings, conn)
-    every = _people.all_decisions(conn, at.tenant)
+    every = people.all_decisions(conn, at.tenant)
     return [each for each in every if agent_of(each) and owners.of_decision(each) == name]
 
 
@@ -169,7 +170,7 @@ async def _end_everything(at: Installation, name: str, reason: str, ended: Ended
     ended.running.clear()
     owners = await at.store.read(partial(AgentOwners.load, at.config.settings))
     async with explain_refusals():
-        for root_id in await at.store.read(partial(_people.unfinished_root_ids, tenant=at.tenant)):
+        for root_id in await at.store.read(partial(people.unfinished_root_ids, tenant=at.tenant)):
             saga = await at.store.read(partial(registry.load_saga, root_id=root_id))
             if link_of(saga.root) is not None or saga.root.ending is not None:
                 continue  # a call follows its plan
@@ -182,7 +183,7 @@ async def _end_everything(at: Installation, name: str, reason: str, ended: Ended
 def _end_authority(at: Installation, name: str, reason: str, conn: Connection) -> Ended:
     now_ms = at.clock.now_ms()
     own = decisions_of(at, name, conn)
-    signed = [each for each in _people.all_decisions(conn, at.tenant) if each.opened_by == PERSON + name]
+    signed = [each for each in people.all_decisions(conn, at.tenant) if each.opened_by == PERSON + name]
     for_others = [each for each in signed if agent_of(each) and each not in own and is_open(each, now_ms)]
     for decision in (*own, *for_others):
         if is_open(decision, now_ms):
@@ -214,7 +215,7 @@ def _revoke_external_agents(at: Installation, conn: Connection, name: str, reaso
     """Revoke the person's agents whose decisions Remit cannot close, and return their names."""
     owners = AgentOwners.load(at.config.settings, conn)
     revoked = set()
-    for agent in _people.externally_issued_agents(conn, at.tenant):
+    for agent in people.externally_issued_agents(conn, at.tenant):
         scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.AGENT, value=agent)
         if owners.of_external_agent(agent) == name and _revoke(at, conn, scope, reason):
             revoked.add(agent.removeprefix("agent:"))
@@ -232,7 +233,7 @@ def _revoke(at: Installation, conn: Connection, scope: RevocationScope, reason: 
 def _revoke_rules(at: Installation, conn: Connection, name: str, agents: set[str], reason: str) -> list[str]:
     """Revoke the rules that the person signed or that cover only their agents, and return their names."""
     now_ms = at.clock.now_ms()
-    in_use = [each for each in _people.all_decisions(conn, at.tenant) if is_open(each, now_ms)]
+    in_use = [each for each in people.all_decisions(conn, at.tenant) if is_open(each, now_ms)]
     unused = agents - {tokens.agent_subject(agent_of(each)) for each in in_use}
     revoked = []
     for rule in parse_rules(*acts._recent_rule_acts(conn)):

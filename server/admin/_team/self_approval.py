@@ -8,7 +8,7 @@ from typing import Any
 from execution.core.command import Command, SagaState
 from execution.core.verdicts import PERSON
 from execution.policy.approvers import is_forbidden_self_approval, is_proposer
-from execution.store import _loosening_log
+from execution.store._approvals import loosening_log
 from server.admin._operator_config import edit_config
 from server.configuration.loader import load_config
 from server.configuration.settings import Settings
@@ -38,14 +38,14 @@ async def set_self_approval(at: Installation, systems: Sequence[str], *, allowed
 
 
 async def _record_notice(at: Installation, system: str) -> None:
-    notice = _loosening_log.Loosening(
+    notice = loosening_log.Loosening(
         kind="self_approval",
         subject=system,
         at_ms=at.clock.now_ms(),
         text=f"Approvers can now approve their own agents' changes on {system}.",
         advice=f"To end that, run `remit people self-approval {system} --off`.",
     )
-    await at.store.transact(lambda conn: _loosening_log.add(conn, notice), locks=_loosening_log.LOCKS)
+    await at.store.transact(lambda conn: loosening_log.add(conn, notice), locks=loosening_log.LOCKS)
 
 
 def describe_policy(settings: Settings) -> str:

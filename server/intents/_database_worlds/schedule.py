@@ -33,7 +33,7 @@ from execution.simulation.intents._watched_schedule import WatchedSchedule
 from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
-from execution.store._deliveries import record_delivery
+from execution.store._commands.deliveries import record_delivery
 from execution.store.writer import Store
 from server.agent_api._reads import ReadService
 from server.agent_api._repeated_calls import RepeatedCalls

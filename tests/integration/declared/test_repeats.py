@@ -9,7 +9,8 @@ import pytest
 
 from execution.core.identity import generation_suffix
 from execution.proposal import AcceptedProposal
-from execution.store import registry, schema
+from execution.store import schema
+from execution.store._commands import registry
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api.results import status_result
 from tests.e2e.agent_home import advised, home_with, session

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from execution.store._rechecks import UNCHANGED, find_recheck
+from execution.store._reads.rechecks import UNCHANGED, find_recheck
 from tests.integration.plans.conftest import call, planning
 from tests.integration.wrapped.console import count_of, diff_of, operating
 from tests.operating.visitor import text

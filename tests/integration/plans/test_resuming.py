@@ -6,7 +6,7 @@ import pytest
 
 from execution.admin import move
 from execution.core._groups import GROUP
-from execution.store.registry import load_saga
+from execution.store._commands.registry import load_saga
 from server.machine import SystemClock
 from tests.integration.plans.conftest import Planner, items, planning
 from tests.integration.plans.test_authority import alter

@@ -14,7 +14,7 @@ from tests.operating.visitor import text
 @pytest.fixture(autouse=True)
 def wait_for_every_comparison(monkeypatch):
     """The worker in this process sends no heartbeats, so it is listed here."""
-    monkeypatch.setattr("execution.store.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
+    monkeypatch.setattr("execution.store._fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
     monkeypatch.setattr(_recheck, "_SELECTION_WAIT_S", 120)
 
 

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from execution.store import workers
+from execution.store._fleet import workers
 from tests.e2e.test_custom_intents import issue
 from tests.integration.wrapped.console import Operator, count_of, diff_of, operating
 from tests.integration.wrapped.selections import MANY

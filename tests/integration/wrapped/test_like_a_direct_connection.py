@@ -17,7 +17,7 @@ import tomlkit
 from mcp import Client, StdioServerParameters
 
 from execution.core.states import ApprovalState
-from execution.store.registry import load_saga
+from execution.store._commands.registry import load_saga
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.integration.wrapped.conftest import output

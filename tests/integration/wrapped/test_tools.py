@@ -5,7 +5,7 @@ import json
 import pytest
 from jsonschema import Draft202012Validator
 
-from execution.store import registry
+from execution.store._commands import registry
 from server.app import open_installation
 from server.cli.options import acting_operator
 from server.cli.renewal import TokenRenewal

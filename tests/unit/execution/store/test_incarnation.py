@@ -14,7 +14,7 @@ from sqlalchemy import Connection
 
 from _remit import _platform
 from execution.store import incarnation as meta
-from execution.store.executors import InlineExecutor
+from execution.store._batches.executors import InlineExecutor
 from execution.store.opening import open_store
 from tests.unit.execution.store.building import NOW, accept
 

@@ -13,8 +13,9 @@ import pytest
 from sqlalchemy import Engine, create_engine
 from sqlalchemy.dialects import postgresql
 
-from execution.store import incarnation, migrate, opening, statements
-from execution.store.engine import database_url, writer_engine
+from execution.store import incarnation, migrate, opening
+from execution.store._drivers.engine import database_url, writer_engine
+from execution.store._sql import statements
 from execution.store.errors import StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.opening import open_store
 from tests.unit.execution.store.building import accept, stored

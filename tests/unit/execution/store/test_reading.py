@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from execution.store import incarnation, readers, statements
+from execution.store import incarnation
+from execution.store._batches import readers
+from execution.store._sql import statements
 from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.opening import open_store, read_without_migrating
 

@@ -11,10 +11,11 @@ from sqlalchemy import func, select
 
 from execution.core.command import Review
 from execution.core.states import AttemptSettlement, ReviewKind, State
-from execution.store import _rule_totals, migrate, opening, rule_usage, schema
-from execution.store.engine import database_url, writer_engine
+from execution.store import migrate, opening, schema
+from execution.store._approvals import rule_totals, rule_usage
+from execution.store._commands.units import apply_unit
+from execution.store._drivers.engine import database_url, writer_engine
 from execution.store.opening import open_store
-from execution.store.units import apply_unit
 from tests.sampling import sampled
 from tests.unit.execution.store.building import NOW, approval, attempt, draft_of, opened
 
@@ -67,9 +68,9 @@ def assert_exact(conn, rule, since_ms):
     found = rule_usage.reservations(conn, rule, since_ms)
     recount = len(found), sum(Decimal(each.subject) for each in found)
     reserved = sum(Decimal(each.subject) for each in found if each.unsettled)
-    read = _rule_totals.read_usage(conn, rule, since_ms, Decimal)
+    read = rule_totals.read_usage(conn, rule, since_ms, Decimal)
     assert (read.commands, read.amount, read.reserved) == (*recount, reserved)
-    assert _rule_totals.budget_used(conn, rule, since_ms, Decimal) == recount
+    assert rule_totals.budget_used(conn, rule, since_ms, Decimal) == recount
     return recount
 
 
@@ -83,9 +84,9 @@ def rows(conn, table):
     return conn.scalar(select(func.count()).select_from(table))
 
 
-@pytest.mark.parametrize(("seed", "corrections_max"), [(1, 0), (2, 3), (3, _rule_totals.CORRECTIONS_MAX)])
+@pytest.mark.parametrize(("seed", "corrections_max"), [(1, 0), (2, 3), (3, rule_totals.CORRECTIONS_MAX)])
 def test_totals_survive_late_changes_rollbacks_and_a_clock_that_jumps(engine, monkeypatch, seed, corrections_max):
-    monkeypatch.setattr(_rule_totals, "CORRECTIONS_MAX", corrections_max)
+    monkeypatch.setattr(rule_totals, "CORRECTIONS_MAX", corrections_max)
     chance, sagas = random.Random(seed), {}
     with engine.begin() as conn:
         opening.prepare_schema(conn)
@@ -106,7 +107,7 @@ def test_totals_survive_late_changes_rollbacks_and_a_clock_that_jumps(engine, mo
 
 @pytest.mark.parametrize("version", ["0013", "0014"])
 async def test_a_migration_keeps_what_was_spent(engine, target, monkeypatch, version):
-    monkeypatch.setattr(_rule_totals, "STORED_APPROVALS_MAX", 15)
+    monkeypatch.setattr(rule_totals, "STORED_APPROVALS_MAX", 15)
     with engine.begin() as conn:
         migrate.upgrade(conn, version)
         fill(conn, 40)
@@ -115,12 +116,12 @@ async def test_a_migration_keeps_what_was_spent(engine, target, monkeypatch, ver
     check = partial(assert_exact, rule=RULES[0], since_ms=NOW + 5)
     (spent,) = {await store.transact(check) for _ in range(3)}
     assert spent[0] > 20
-    assert await store.hot(partial(rows, table=schema.RULE_CHANGES)) < _rule_totals.CORRECTIONS_MAX
+    assert await store.hot(partial(rows, table=schema.RULE_CHANGES)) < rule_totals.CORRECTIONS_MAX
     saga = await store.transact(partial(approve, number=99, rule=RULES[0], amount="1"))
     assert await store.transact(check) == (spent[0] + 1, spent[1] + 1)
     draft = draft_of(saga)
     draft.set(saga.root.command_id, state=State.FAILED, completed_at_ms=NOW + 9)
-    monkeypatch.setattr(_rule_totals, "CORRECTIONS_MAX", 0)
+    monkeypatch.setattr(rule_totals, "CORRECTIONS_MAX", 0)
     await store.transact(check)
     await store.commit(draft.unit())
     assert await store.transact(check) == spent
@@ -128,21 +129,21 @@ async def test_a_migration_keeps_what_was_spent(engine, target, monkeypatch, ver
 
 
 def test_a_migration_adds_the_amounts_that_a_rule_without_a_total_did_not_keep(engine, target, monkeypatch):
-    monkeypatch.setattr(_rule_totals, "CORRECTIONS_MAX", 0)
+    monkeypatch.setattr(rule_totals, "CORRECTIONS_MAX", 0)
     with engine.begin() as conn:
         migrate.upgrade(conn, "0015")
         fill(conn, 10)
         what = '{"amount":"amount","count":99,"total":null}'
         act = {"verb": "rule add", "subject": "s", "by": "operator:o", "signature": "", "at_ms": 1}
         conn.execute(schema.ACTS.insert().values(act_id=RULES[0], what=what, **act))
-        assert _rule_totals.budget_used(conn, RULES[0], NOW, None)[1] == 0
+        assert rule_totals.budget_used(conn, RULES[0], NOW, None)[1] == 0
     migrate.migrate(target)
     with engine.begin() as conn:
         assert assert_exact(conn, RULES[0], NOW)[1] > 0
 
 
 def test_overlapping_checks_neither_wait_nor_lose_a_change(postgres_url, monkeypatch):
-    monkeypatch.setattr(_rule_totals, "CORRECTIONS_MAX", 0)
+    monkeypatch.setattr(rule_totals, "CORRECTIONS_MAX", 0)
     one, other = (writer_engine(database_url(postgres_url)) for _ in range(2))
     with one.begin() as conn:
         opening.prepare_schema(conn)
@@ -166,7 +167,7 @@ def test_overlapping_checks_neither_wait_nor_lose_a_change(postgres_url, monkeyp
 
 async def test_a_move_to_postgresql_keeps_what_was_spent(database, postgres_url):
     from execution.store import incarnation
-    from execution.store.transfer import open_transfer
+    from execution.store._maintenance.transfer import open_transfer
 
     store, check = open_store(database), partial(assert_exact, rule=RULES[0], since_ms=NOW + 5)
     await incarnation.establish_identity(store, installation="inst_1", incarnation="inc_1", now_ms=NOW)

@@ -1,0 +1,110 @@
+"""Queries for the console's inbox, and for what happened while a proposal waited."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from sqlalchemy import ColumnElement, Connection, exists, func, select
+
+from execution.core._restored_steps import asks_whether_it_ran
+from execution.core._tools import TOOL_ERROR
+from execution.core.command import Command
+from execution.core.states import ApprovalState, ReviewKind, State
+from execution.store import schema
+from execution.store._commands.registry import C
+from execution.store._sql.rows import REVIEW
+
+RECENT_COMMANDS: Final = 200
+_ENDED_ON_PURPOSE: Final = (
+    "rejected",
+    "withdrawn",
+    "cancelled",
+    "revoked",
+    "abandoned",
+    "approval_expired",
+    "superseded",
+)
+_A: Final = schema.APPROVALS.c
+_STEPS: Final = schema.COMMANDS.alias("steps").c
+HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
+"""Whether a row of `commands` is a call whose tool returned an error."""
+_HAS_PENDING_APPROVAL: Final = schema.REVIEWS.c.root_id.in_(
+    select(_A.root_id).where(_A.state == ApprovalState.PENDING.value)
+)
+
+
+class WaitingRequest(NamedTuple):
+    """A pending approval request, without its contents."""
+
+    command_id: str
+    command_type: str
+    site: str
+    principal: str
+    capability_id: str
+    blockers: str
+    decided_by: str | None
+
+
+def waiting_requests(conn: Connection, tenant: str, now_ms: int) -> list[WaitingRequest]:
+    """Return the unexpired requests in the order proposed."""
+    wanted = (
+        select(C.command_id, C.command_type, C.site, C.principal, C.capability_id, C.blockers, _A.decided_by)
+        .join_from(schema.APPROVALS, schema.COMMANDS, _A.root_id == C.command_id)
+        .where(C.tenant + "" == tenant, _A.state == ApprovalState.PENDING.value, C.ending.is_(None))
+        .where(_A.expires_at_ms > now_ms)
+    )
+    return [WaitingRequest(*row) for row in conn.execute(wanted.order_by(C.created_at_ms + 0, C.command_id))]
+
+
+def roots_that_may_have_run(conn: Connection) -> set[str]:
+    """Return the commands with an open review that asks whether they have already taken effect."""
+    wanted = select(schema.REVIEWS).where(schema.REVIEWS.c.closed_at_ms.is_(None))
+    wanted = wanted.where(schema.REVIEWS.c.kind.in_((ReviewKind.OUTCOME_UNKNOWN.value, ReviewKind.STUCK.value)))
+    reviews = (REVIEW.load(tuple(row)) for row in conn.execute(wanted.where(_HAS_PENDING_APPROVAL)))
+    return {review.root_id for review in reviews if asks_whether_it_ran(review)}
+
+
+def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[str]:
+    """Return the recent commands that were approved and then failed, also in part or in their tool, newest first."""
+    approved = exists().where(_A.root_id == C.command_id, _A.decided_by.is_not(None))
+    failed = C.state.in_((State.FAILED.value, State.COMPENSATED.value)) & C.ending.not_in(_ENDED_ON_PURPOSE) & approved
+    partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
+    went_wrong = failed | partial_plan | HAS_TOOL_ERROR
+    wanted = select(C.command_id).where(_is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
+    return list(conn.scalars(wanted.order_by(C.completed_at_ms.desc(), C.command_id)))
+
+
+def versions_of(conn: Connection, command_ids: list[str]) -> list[tuple[str, int]]:
+    """Return each command's version, which changes with every commit to its saga."""
+    wanted = select(C.command_id, C.version).where(C.command_id.in_(command_ids)).order_by(C.command_id)
+    return [(command_id, version) for command_id, version in conn.execute(wanted)]
+
+
+def calls_by_others(conn: Connection, root: Command) -> dict[str, int]:
+    """Count, by agent, the reads and writes that others have sent to this call's server since it was proposed."""
+    reads = schema.READS.c
+    read = select(reads.principal, func.count()).where(
+        reads.created_at_ms >= root.created_at_ms,
+        reads.tenant + "" == root.tenant,
+        reads.intent == root.object_kind,
+        reads.place == root.site,
+        reads.principal != root.principal,
+    )
+    attempts = schema.ATTEMPTS.c
+    sent = exists().where(attempts.root_id == C.command_id, attempts.fenced_at_ms >= root.created_at_ms)
+    written = select(C.principal, func.count()).where(
+        _is_recent(root.tenant), C.object_kind == root.object_kind, C.site == root.site, sent
+    )
+    counts: dict[str, int] = {}
+    for statement in (read.group_by(reads.principal), written.group_by(C.principal)):
+        for principal, count in conn.execute(statement):
+            if principal != root.principal:
+                counts[principal] = counts.get(principal, 0) + count
+    return counts
+
+
+def _is_recent(tenant: str, count: int = RECENT_COMMANDS) -> ColumnElement[bool]:
+    """Limit a query to the newest commands, so that its cost does not grow with the journal."""
+    newest = schema.COMMANDS.alias("newest").c
+    roots = select(newest.command_id).where(newest.tenant == tenant, newest.parent_id.is_(None))
+    return C.command_id.in_(roots.order_by(newest.created_at_ms.desc()).limit(count))

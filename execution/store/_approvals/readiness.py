@@ -1,0 +1,83 @@
+"""Finds the recent writes that workers check on, and loads what they observed. Observations are erasable documents."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, Select, select
+
+from execution.core._attachments import AttachmentKind
+from execution.core._groups import is_group, link_of
+from execution.core._readiness import Observation
+from execution.core.command import Command
+from execution.core.states import State
+from execution.store import schema
+from execution.store._approvals.attention import _is_recent
+from execution.store._commands import registry
+from execution.store._commands.registry import C
+from execution.store._objects.undone import undone_by
+
+FOLLOWED_COMMANDS_MAX: Final = 1_000
+_ATTACHED: Final = schema.ATTACHMENTS.c
+_DOCUMENTS: Final = (
+    select(_ATTACHED.root_id, schema.ARTIFACTS.c.content)
+    .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, _ATTACHED.sha256 == schema.ARTIFACTS.c.sha256)
+    .where(_ATTACHED.kind == AttachmentKind.READINESS.value)
+)
+
+
+class StuckWrite(NamedTuple):
+    """`job` is the plan that `call` belongs to, or the call itself."""
+
+    call: Command
+    job: Command
+    seen: Observation
+
+
+def load_observation(conn: Connection, root_id: str) -> Observation | None:
+    """Return the command's newest observation, unless it has none or it was erased."""
+    newest = _DOCUMENTS.where(_ATTACHED.root_id == root_id).order_by(_ATTACHED.seq.desc()).limit(1)
+    return _observations(conn, newest).get(root_id)
+
+
+def observation_at(conn: Connection, root_id: str, at_ms: int) -> Observation | None:
+    """Return the observation that was the command's newest at that time."""
+    documents = conn.execute(_DOCUMENTS.where(_ATTACHED.root_id == root_id).order_by(_ATTACHED.seq.desc()))
+    observed = (Observation.of(json.loads(bytes(content))) for _, content in documents.all() if content)
+    return next((each for each in observed if each.since_ms <= at_ms), None)
+
+
+def recent_writes(conn: Connection, tenant: str, systems: Collection[str], since_ms: int) -> list[str]:
+    """Return the commands on these systems that have succeeded since that time, newest first."""
+    is_recent = _is_recent(tenant, FOLLOWED_COMMANDS_MAX) & (C.completed_at_ms > since_ms)
+    wanted = select(C.command_id).where(is_recent, C.object_kind.in_(systems))
+    return list(conn.scalars(wanted.where(C.state == State.SUCCESS.value).order_by(C.completed_at_ms.desc())))
+
+
+def stuck_jobs(conn: Connection, tenant: str, since_ms: int) -> list[str]:
+    """Return the recent commands that got stuck since that time and were not undone. A plan stands for its calls."""
+    return list(dict.fromkeys(each.job.command_id for each in stuck_writes(conn, tenant, since_ms)))
+
+
+def stuck_writes(conn: Connection, tenant: str, since_ms: int) -> list[StuckWrite]:
+    """Return the writes that got stuck since that time, newest first, unless they were undone or their plan runs."""
+    recent = select(C.command_id).where(_is_recent(tenant), C.state == State.SUCCESS.value)
+    observed = _observations(conn, _DOCUMENTS.where(_ATTACHED.root_id.in_(recent)).order_by(_ATTACHED.seq))
+    found = []
+    for root_id, seen in sorted(observed.items(), key=lambda each: -each[1].since_ms):
+        root = registry.find(conn, root_id) if seen.needs_attention and seen.since_ms > since_ms else None
+        if root is None or is_group(root) or undone_by(conn, root):
+            continue
+        link = link_of(root)
+        job = registry.find(conn, link.group_id) if link else root
+        if job is not None and job.is_terminal:
+            found.append(StuckWrite(root, job, seen))
+    return found
+
+
+def _observations(conn: Connection, documents: Select[str, bytes]) -> dict[str, Observation]:
+    """Of several documents of one command, the last counts."""
+    last = {root_id: content for root_id, content in conn.execute(documents)}  # noqa: C416 (a result is no mapping)
+    return {root_id: Observation.of(json.loads(bytes(content))) for root_id, content in last.items() if content}

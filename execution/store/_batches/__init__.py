@@ -1,0 +1,1 @@
+"""Queues the transactions and reads of a process, and runs them in batches."""

@@ -1,0 +1,1 @@
+"""Stores commands with their events, actions and attachments. `units` writes one commit."""

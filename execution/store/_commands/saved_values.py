@@ -1,0 +1,94 @@
+"""Loads and expires what a command read just before and just after its write. Both are erasable attachments."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from sqlalchemy import Connection, func, select
+
+from execution.core._attachments import AttachmentKind
+from execution.store import schema
+from execution.store._commands import artifacts, attachments, registry
+from execution.store._commands.registry import ROOTS, C
+
+EARLIER_MAX: Final = 200
+_KINDS: Final = (AttachmentKind.BEFORE.value, AttachmentKind.AFTER.value)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SavedValues:
+    """Readings by name. Each side is None if it was never stored or has been erased."""
+
+    before: Mapping[str, Any] | None
+    after: Mapping[str, Any] | None
+
+
+def load_saved_values(conn: Connection, root_id: str) -> SavedValues:
+    """Return the readings of a command's latest attempt."""
+    newest = attachments.newest_digests(conn, root_id)
+    steps = list({step for step, kind in newest if kind in _KINDS})
+    if len(steps) > 1:
+        steps.sort(key=lambda step: _position(conn, step))
+
+    def readings(kind: AttachmentKind) -> Mapping[str, Any] | None:
+        sha256 = next((newest[step, kind] for step in reversed(steps) if (step, kind) in newest), None)
+        found = artifacts.get(conn, sha256) if sha256 else None
+        return dict(json.loads(found.content)["readings"]) if found and found.content else None
+
+    return SavedValues(before=readings(AttachmentKind.BEFORE), after=readings(AttachmentKind.AFTER))
+
+
+def saved_at_ms(conn: Connection, root_ids: Collection[str]) -> int | None:
+    """Return when the newest earlier value of these commands was saved, or None if none is stored any more."""
+    attached, stored = schema.ATTACHMENTS.c, schema.ARTIFACTS.c
+    newest = (
+        select(func.max(stored.created_at_ms))
+        .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, attached.sha256 == stored.sha256)
+        .where(attached.root_id.in_(root_ids), attached.kind == AttachmentKind.BEFORE.value)
+    )
+    saved_ms: int | None = conn.scalar(newest.where(stored.content.is_not(None)))
+    return saved_ms
+
+
+def _position(conn: Connection, step_id: str) -> int:
+    row = registry.find(conn, step_id)
+    return row.position if row else 0
+
+
+def writes_while_waiting(conn: Connection, root_id: str) -> list[SavedValues]:
+    """Return the readings of the calls that `calls_while_waiting` finds."""
+    return [load_saved_values(conn, each) for each in calls_while_waiting(conn, root_id)]
+
+
+def calls_while_waiting(conn: Connection, root_id: str) -> list[str]:
+    """Return the agent's earlier calls to the system that had not ended when this one was made."""
+    root = registry.find(conn, root_id)
+    if root is None:
+        return []
+    found = (
+        select(C.command_id, C.completed_at_ms)
+        .where(ROOTS, C.tenant == root.tenant, C.principal == root.principal, C.created_at_ms <= root.created_at_ms)
+        .where(C.object_kind == root.object_kind, C.site == root.site, C.command_id != root_id)
+        .order_by(C.created_at_ms.desc())
+        .limit(EARLIER_MAX)
+    )
+    ended = sorted((math.inf if at_ms is None else at_ms, each) for each, at_ms in conn.execute(found))
+    return [each for at_ms, each in ended if at_ms >= root.created_at_ms]
+
+
+def expired_saved_values(conn: Connection, before_ms: int, limit: int) -> list[str]:
+    """Return the hashes of readings that were stored before that time, and whose commands have ended."""
+    attached, stored = schema.ATTACHMENTS.c, schema.ARTIFACTS.c
+    found = (
+        select(attached.sha256)
+        .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, attached.sha256 == stored.sha256)
+        .join(schema.COMMANDS, C.command_id == attached.root_id)
+        .where(attached.kind.in_((*_KINDS, AttachmentKind.PROPOSED.value)))
+        .where(stored.created_at_ms < before_ms, stored.content.is_not(None))
+        .where(C.completed_at_ms.is_not(None))
+    )
+    return list(conn.scalars(found.limit(limit)))

@@ -1,0 +1,1 @@
+"""Stores what the workers share: their presence, pauses, outages and periodic jobs."""

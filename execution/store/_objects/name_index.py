@@ -1,0 +1,99 @@
+"""An index from the names of changed objects to the commands that wrote them.
+
+An entry is a row of `attachments`, whose two indexes serve both lookups that are needed. `root_id` holds the hash of a
+name followed by a `Write.position`, so the newest writes of a name are one range of the primary key. `sha256` refers to
+the command's erasable document, so erasure finds its entries. Neither value can be that of a real attachment.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, func, or_, select
+
+from execution.store import schema
+from execution.store._commands import artifacts, attachments
+from execution.store._commands.registry import ROOTS, C, PageCursor
+from execution.store._sql.statements import insert_missing
+
+LOCKS: Final = ("name index",)
+NEWEST: Final = "~"
+"""Sorts after every position."""
+_KIND: Final = "name"
+_ENTRY: Final = schema.ATTACHMENTS.c
+_ATTEMPT: Final = schema.ATTEMPTS.c
+
+
+class Write(NamedTuple):
+    """A command, and when it last sent a write."""
+
+    at_ms: int
+    command_id: str
+
+    @property
+    def position(self) -> str:
+        """A text that sorts by time."""
+        return f"{self.at_ms:014}.{self.command_id}"
+
+
+class RootRow(NamedTuple):
+    """What the indexer needs to know about a command. `written_at_ms` is None if it has sent no write."""
+
+    command_id: str
+    created_at_ms: int
+    completed_at_ms: int | None
+    version: int
+    written_at_ms: int | None
+
+
+_LAST_WRITE: Final = select(func.max(_ATTEMPT.fenced_at_ms)).where(_ATTEMPT.root_id == C.command_id).scalar_subquery()
+_ROOTS: Final = select(C.command_id, C.created_at_ms, C.completed_at_ms, C.version, _LAST_WRITE)
+
+
+def roots_after(conn: Connection, tenant: str, after: PageCursor, limit: int) -> list[RootRow]:
+    """Return the commands that were proposed after this one, oldest first."""
+    later = or_(C.created_at_ms > after.created_at_ms, C.command_id > after.command_id)
+    wanted = _ROOTS.where(ROOTS, C.tenant == tenant, C.created_at_ms >= after.created_at_ms, later)
+    return [RootRow(*row) for row in conn.execute(wanted.order_by(C.created_at_ms, C.command_id).limit(limit))]
+
+
+def newest_roots(conn: Connection, tenant: str, limit: int) -> list[RootRow]:
+    """Return the commands that were proposed last, newest first."""
+    wanted = _ROOTS.where(ROOTS, C.tenant == tenant).order_by(C.created_at_ms.desc(), C.command_id.desc())
+    return [RootRow(*row) for row in conn.execute(wanted.limit(limit))]
+
+
+def roots_by_id(conn: Connection, command_ids: Collection[str]) -> list[RootRow]:
+    """Return these commands, in no order."""
+    return [RootRow(*row) for row in conn.execute(_ROOTS.where(C.command_id.in_(command_ids)))]
+
+
+def last_write_ms(conn: Connection, command_ids: Collection[str]) -> int | None:
+    """Return when one of these commands last sent a write, or None if none did."""
+    newest = select(func.max(_ATTEMPT.fenced_at_ms)).where(_ATTEMPT.root_id.in_(command_ids))
+    at_ms: int | None = conn.scalar(newest)
+    return at_ms
+
+
+def add(conn: Connection, tenant: str, write: Write, names: Collection[str], document: str | None) -> None:
+    """Index a write under these names, unless its erasable `document` has been erased since they were read."""
+    if document is not None and artifacts.erased_at_ms(conn, document) is not None:
+        return
+    owner = attachments.index_owner(document or write.command_id)
+    shared = {"sha256": owner, "command_id": write.command_id, "kind": _KIND, "seq": write.at_ms}
+    rows = [{"root_id": _prefix(tenant, name) + write.position, **shared} for name in names]
+    insert_missing(conn, schema.ATTACHMENTS, rows)
+
+
+def find(conn: Connection, tenant: str, name: str, before: str, limit: int) -> list[Write]:
+    """Return the newest writes of this name that come before a position."""
+    prefix = _prefix(tenant, name)
+    wanted = select(_ENTRY.seq, _ENTRY.command_id).where(_ENTRY.root_id > prefix, _ENTRY.root_id < prefix + before)
+    return [Write(*row) for row in conn.execute(wanted.order_by(_ENTRY.root_id.desc()).limit(limit))]
+
+
+def _prefix(tenant: str, name: str) -> str:
+    digest = hashlib.sha256(f"{tenant}\n{name}".encode(errors="replace")).hexdigest()
+    return f"#{digest[:20]}."

@@ -1,0 +1,1 @@
+"""Builds and runs statements for both databases, converts rows to values and names the locks."""
