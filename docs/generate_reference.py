@@ -14,7 +14,7 @@ from pydantic import BaseModel
 from adapters.upstream.calls import SCHEMA_CHANGED
 from execution.api import _undo
 from execution.api import compiler as intent_compiler
-from execution.core._undo import CHANGED_SINCE
+from execution.core._calls.undo import CHANGED_SINCE
 from execution.views import _group_status, articles, causes
 from server.agent_api import errors
 from server.cli.help_text import parser_with_examples, walk_commands

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, Protocol
 
-from execution.core import _groups
-from execution.core._order import WriteOrder
-from execution.core._readiness import Readiness
+from execution.core._calls.order import WriteOrder
+from execution.core._plans import groups
+from execution.core._plans.readiness import Readiness
 from execution.core.command import Command, SagaState, StepContext, parse_params
 from execution.core.definition import CheckFinding, SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
@@ -73,7 +73,7 @@ class Plan:
     documents: tuple[str, ...] = ()
     """The erasable documents of a plan's calls."""
     objects: tuple[str, ...] = ()
-    """Hashes of the external objects that it changes (`execution.core._objects`). Admission fills them in."""
+    """Hashes of the external objects that it changes (`execution.core._calls.objects`). Admission fills them in."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -315,11 +315,11 @@ def _group_entry(intents: Mapping[str, CatalogEntry], deferred: Collection[Defer
         for name, default in (("approval_ttl_s", 72 * 3_600.0), ("deadline_s", 7 * 86_400.0))
     }
     return CatalogEntry(
-        name=_groups.GROUP_INTENT,
-        operation=_groups.DEFINITION.operation,
+        name=groups.GROUP_INTENT,
+        operation=groups.DEFINITION.operation,
         system="remit",
-        object_kind=_groups.GROUP_KIND,
-        definition=replace(_groups.DEFINITION, **limits),
+        object_kind=groups.GROUP_KIND,
+        definition=replace(groups.DEFINITION, **limits),
         plan=_refuse_group_without_calls,
         least=strictest,
         wording=StatusWording(noun="plan", past="completed"),
@@ -357,7 +357,7 @@ class Catalog:
         listed = (*intents, *(intent for server in servers for intent in server.intents))
         self.intents = known = _Intents({intent.name: intent for intent in listed}, deferred)
         self.deferred = {intent.definition: intent for intent in deferred}
-        self.intents[_groups.GROUP_INTENT] = _group_entry(self.intents, deferred)
+        self.intents[groups.GROUP_INTENT] = _group_entry(self.intents, deferred)
         self.reads = {(intent.grant, read.name): read for intent in self.intents.values() for read in intent.reads}
         self.reads |= {(server.grant, read.name): read for server in servers for read in server.reads}
         every = [

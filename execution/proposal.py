@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from execution.core._changes import ChangeList
-from execution.core._references import Reference
+from execution.core._calls.changes import ChangeList
+from execution.core._plans.references import Reference
 from execution.core.kinds import kind_of
 
 NOBODY: Final = "nobody"

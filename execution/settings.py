@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from execution.core.outage import RETRY_WINDOW_S
+from execution.core._decisions.outage import RETRY_WINDOW_S
 from execution.core.retry import RetryPolicy
 from execution.core.windows import NONE, FreezeWindows
 

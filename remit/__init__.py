@@ -45,8 +45,8 @@ if TYPE_CHECKING:
         Step,
         Unavailable,
     )
-    from execution.core._changes import Change, ChangeAction, ChangeList
-    from execution.core._readiness import Readiness, ReadinessState, Startup
+    from execution.core._calls.changes import Change, ChangeAction, ChangeList
+    from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core.outcomes import (
         Absent,
         CannotTell,
@@ -133,8 +133,8 @@ _MODULES = (
     "execution.core.retry",
     "execution.api._compare",
     "execution.api._connector",
-    "execution.core._changes",
-    "execution.core._readiness",
+    "execution.core._calls.changes",
+    "execution.core._plans.readiness",
     "execution.api._credentials",
     "_remit._files",
     "adapters.transport.responses",

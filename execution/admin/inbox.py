@@ -1,8 +1,8 @@
 """Records reports from outside Remit: webhooks, bounces, late receipts and operators' observations.
 
 A report is stored once per source and delivery ID and appended to its command's journal. It can open a review but never
-changes an outcome (`execution.core.inbound`). A report that matches no command is stored as unmatched. Only a stable
-code and a hash of a provider's report are stored, never its text. The caller authenticates the source.
+changes an outcome (`execution.core._reviews.inbound`). A report that matches no command is stored as unmatched. Only a
+stable code and a hash of a provider's report are stored, never its text. The caller authenticates the source.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from functools import partial
 from typing import Any, Final
 
 from execution.admission.history import load_object_state
+from execution.core._reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.command import Command, SagaState
 from execution.core.events import FactType, canonical
-from execution.core.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.next_action import open_review, review_only_context
 from execution.core.states import Blocker, EffectClass, ReviewKind
 from execution.core.unit_of_work import UnitOfWork

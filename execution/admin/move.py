@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Final
 
 from execution.core import nested
-from execution.core._groups import is_awaiting_restore_review, is_group
-from execution.core.apply import landed_receipt
+from execution.core._decisions.apply import landed_receipt
+from execution.core._plans.groups import is_awaiting_restore_review, is_group
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import NOTED, close_reviews

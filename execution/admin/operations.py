@@ -15,15 +15,15 @@ from typing import Any, Final
 
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
-from execution.core._groups import link_of
-from execution.core._schedules import request_deadline_ms
-from execution.core.apply import void_approvals, withdraw_approval
+from execution.core._decisions.apply import void_approvals, withdraw_approval
+from execution.core._decisions.schedules import request_deadline_ms
+from execution.core._plans.groups import link_of
+from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core.command import Approval, DueSaga, Review, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
 from execution.core.states import ApprovalState, Blocker, Phase, RejectionReason, ReviewKind, State, Verdict
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.core.verdicts import assignment_refusal, ruling_refusal
 from execution.policy.approvers import Approvers, add_signature
 from execution.policy.fence import hold_scope
 from execution.policy.signed_acts import REAUTHORIZE

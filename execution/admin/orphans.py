@@ -1,7 +1,7 @@
 """Reviews of orphans: external objects that have a Remit marker but belong to no command.
 
-An audit opens these reviews and closes those that no longer apply (`execution.core.orphan`). An orphan has no event
-chain and needs no worker, so a ruling on it is stored with the signed operator actions.
+An audit opens these reviews and closes those that no longer apply (`execution.core._reviews.orphan`). An orphan has no
+event chain and needs no worker, so a ruling on it is stored with the signed operator actions.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 
+from execution.core._reviews.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.core.command import Review
-from execution.core.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.policy.signed_acts import recorded_ruling
 from execution.store._approvals import orphans
 from execution.store._commands.acts import record

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from execution.admission.history import load_object_history, load_object_state
-from execution.core._groups import link_of
+from execution.core._plans.groups import link_of
 from execution.core.command import SagaState
 from execution.core.states import AttemptSettlement
 from execution.store._access import refusals

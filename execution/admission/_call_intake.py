@@ -15,7 +15,7 @@ from execution.admission.new_saga import (
 )
 from execution.admission.precedence import superseded_commands
 from execution.catalog import Catalog, CatalogEntry, PreviousVersion
-from execution.core._groups import GroupLink
+from execution.core._plans.groups import GroupLink
 from execution.core.command import Command
 from execution.core.identity import fingerprint, generation_suffix
 from execution.ports import Clock, IdGenerator

@@ -14,8 +14,10 @@ from typing import Any, Final
 
 from execution.admission.new_saga import PlannedProposal, grant_until_ms
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
-from execution.core._attachments import SALT, document_digest
-from execution.core._groups import (
+from execution.core._calls.attachments import SALT, document_digest
+from execution.core._calls.objects import object_hash
+from execution.core._calls.tools import SETS_STATE, wrapped_tool_name
+from execution.core._plans.groups import (
     BYTES_MAX,
     CALLS_MAX,
     GROUP_INTENT,
@@ -26,10 +28,8 @@ from execution.core._groups import (
     link_of,
     outcome_of,
 )
-from execution.core._objects import object_hash
-from execution.core._readiness import CONTINUES
-from execution.core._references import VALUE_BYTES_MAX, Reference, is_usable, value_at
-from execution.core._tools import SETS_STATE, wrapped_tool_name
+from execution.core._plans.readiness import CONTINUES
+from execution.core._plans.references import VALUE_BYTES_MAX, Reference, is_usable, value_at
 from execution.core.command import Command, parse_params
 from execution.core.events import canonical
 from execution.core.identity import workflow_id
@@ -222,7 +222,7 @@ def frozen_group(proposal: Proposal, planned: Sequence[PlannedProposal], salts: 
 
 
 def _objects_of_call(call: PlannedProposal) -> tuple[str, ...]:
-    """Return what `execution.core._objects.objects_of` will return for the call's command."""
+    """Return what `execution.core._calls.objects.objects_of` will return for the call's command."""
     workflow = workflow_id(call.key.tenant, call.intent.object_kind, call.key.site, call.key.object_id)
     return (*call.plan.objects, object_hash(workflow), *filter(None, [call.plan.target]))
 

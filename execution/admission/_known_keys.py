@@ -8,7 +8,7 @@ from typing import Any
 from execution.admission.new_saga import (
     PlannedProposal,
 )
-from execution.core._attachments import full_params, is_erased
+from execution.core._calls.attachments import full_params, is_erased
 from execution.core.command import Command
 from execution.core.identity import differing_arguments, fingerprint, generation_suffix
 from execution.core.states import AttemptSettlement

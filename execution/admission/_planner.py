@@ -20,8 +20,8 @@ from execution.admission.new_saga import (
 )
 from execution.admission.precedence import next_version
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
-from execution.core._objects import stored_objects
-from execution.core._undo import UNDOES
+from execution.core._calls.objects import stored_objects
+from execution.core._calls.undo import UNDOES
 from execution.core.identity import BusinessKey, workflow_id
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from execution.admission._planner import business_key
 from execution.catalog import Catalog, RepeatSupport
 from execution.core._agent_withdrawal import is_withdrawn_by_agent
-from execution.core._groups import Outcome, is_group, link_of, outcome_of, progress_of
-from execution.core._objects import is_title_hash, stored_objects
+from execution.core._calls.objects import is_title_hash, stored_objects
+from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
 from execution.core.states import ApprovalState

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.admission.new_saga import PlannedProposal, grant_until_ms, long_schedule
-from execution.core._schedules import long_schedule_of
+from execution.core._decisions.schedules import long_schedule_of
 from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.core.windows import ActiveFreeze

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.core._tools import required_token_action
+from execution.core._calls.tools import required_token_action
 from execution.core.identity import resource_name
 from execution.proposal import Proposal, Proposer
 

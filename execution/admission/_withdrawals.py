@@ -19,7 +19,7 @@ from execution.core._agent_withdrawal import (
     is_withdrawn_by_agent,
     withdrawal_obstacle,
 )
-from execution.core._undo import NOT_YET
+from execution.core._calls.undo import NOT_YET
 from execution.core.command import DueSaga, SagaState
 from execution.core.events import FactType
 from execution.core.unit_of_work import CommitUnit, UnitOfWork

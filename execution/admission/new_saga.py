@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
-from execution.core._attachments import document_digest, split_off_erasable_params
-from execution.core._groups import LINK, GroupLink
-from execution.core._objects import OBJECTS
+from execution.core._calls.attachments import document_digest, split_off_erasable_params
+from execution.core._calls.objects import OBJECTS
+from execution.core._decisions.schedules import PARAMETER, LongSchedule
 from execution.core._person import PERSON_PARAMETER
-from execution.core._schedules import PARAMETER, LongSchedule
+from execution.core._plans.groups import LINK, GroupLink
 from execution.core.command import Command, SagaState, fast_replace, parse_params
 from execution.core.definition import StepDefinition
 from execution.core.events import FactType, canonical

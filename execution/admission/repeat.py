@@ -11,10 +11,10 @@ from typing import Final
 
 from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
-from execution.core._attachments import full_params
+from execution.core._calls.attachments import full_params
 from execution.core._person import agent_with_person, person_of
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
-from execution.core.verdicts import PERSON
 from execution.proposal import Proposal, Proposer
 
 ISSUER: Final = "remit:operators"

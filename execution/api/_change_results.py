@@ -14,9 +14,9 @@ from execution.api._compare import DIFF_CHARS_MAX, own_result
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._all_changes import pack
-from execution.core._changes import Change, ChangeAction, ChangeList, ChangeValue
-from execution.core._check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
+from execution.core._calls.all_changes import pack
+from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue
+from execution.core._calls.check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible

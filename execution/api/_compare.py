@@ -10,10 +10,10 @@ from typing import Any, Final
 from execution.api._watch import for_journal
 from execution.api.model import Context, Result
 from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of
-from execution.core._check_fields import DIFF_FIELD as DIFF_FIELD
-from execution.core._check_fields import WARNING_FIELD
-from execution.core._readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
-from execution.core._refusals import MASK_WRITTEN_BACK, NOT_UTF8
+from execution.core._calls.check_fields import DIFF_FIELD as DIFF_FIELD
+from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
+from execution.core._calls.refusals import MASK_WRITTEN_BACK, NOT_UTF8
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
 from execution.text._changed_lines import change_digest
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff

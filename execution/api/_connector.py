@@ -9,8 +9,8 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel
 
 from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
-from execution.core._changes import ChangeList
-from execution.core._readiness import Startup
+from execution.core._calls.changes import ChangeList
+from execution.core._plans.readiness import Startup
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536

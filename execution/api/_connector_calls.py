@@ -28,9 +28,9 @@ from execution.api.model import Check, Compensation, Function, Intent, Result, S
 from execution.api.redaction import contains_secret, mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, UndoOutlook
-from execution.core._attachments import SEALED, seal_receipt
-from execution.core._changes import ChangeList
-from execution.core._check_fields import (
+from execution.core._calls.attachments import SEALED, seal_receipt
+from execution.core._calls.changes import ChangeList
+from execution.core._calls.check_fields import (
     APPROVED_FIELD,
     FACTS_FIELD,
     FORMER_STATE_FIELD,
@@ -40,17 +40,17 @@ from execution.core._check_fields import (
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
-from execution.core._preview_limit import TOO_LARGE
-from execution.core._projection import Projection, active_projection
-from execution.core._read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
-from execution.core._readiness import WAIT_MAX_S
-from execution.core._readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
-from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
-from execution.core._same_finding import is_final, same_finding
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
+from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
+from execution.core._decisions.outage import is_outage
+from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._plans.projection import Projection, active_projection
+from execution.core._plans.readiness import WAIT_MAX_S
+from execution.core._plans.same_finding import is_final, same_finding
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
-from execution.core.outage import is_outage
 from execution.core.outcomes import (
     Absent,
     CannotTell,

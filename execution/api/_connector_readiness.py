@@ -13,7 +13,7 @@ from execution.api._watched_calls import saved_values
 from execution.api.redaction import secrets_of
 from execution.api.user_code import UserCodeError
 from execution.catalog import CatalogEntry
-from execution.core._readiness import Readiness, ReadinessState
+from execution.core._plans.readiness import Readiness, ReadinessState
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from execution.api._connector_calls import CHANGED, STEP, ConnectorBinding, changes_nothing
 from execution.api._undo_guard import context_of
-from execution.core._attachments import is_erased
-from execution.core._undo import ALREADY_UNDONE
+from execution.core._calls.attachments import is_erased
+from execution.core._calls.undo import ALREADY_UNDONE
 from execution.core.command import SagaState
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Unprepared
 from execution.ports import Ports

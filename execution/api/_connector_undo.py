@@ -26,8 +26,8 @@ from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._check_fields import OUTLOOK_FIELD
-from execution.core._undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
+from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value

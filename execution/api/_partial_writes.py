@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from execution.api.calls import AnyContext
 from execution.api.model import Function, Result
-from execution.core._read_back import PARTIAL, UNFINISHED
+from execution.core._calls.read_back import PARTIAL, UNFINISHED
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
 
 _REFUSALS: Final = (FailureClass.BUSINESS, FailureClass.PERMANENT, FailureClass.CONFLICT)

@@ -21,7 +21,7 @@ from execution.api._recheck import run_recheck
 from execution.api.redaction import MASK, REDACTED, contains_secret, without_credentials
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.bus._signals import FAST_POLL_S, NEW_READ
-from execution.core._media import join_media, split_media
+from execution.core._calls.media import join_media, split_media
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.throttle import SystemPaused

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from execution.api._compare import DIFF_FIELD
 from execution.api._write_checks import run_write_check
-from execution.core._attachments import full_receipt, opened_receipt
-from execution.core._check_fields import ADVISORY_FIELD, STATE_FIELD
-from execution.core._groups import is_group, progress_of
-from execution.core._preview_limit import TOO_LARGE
-from execution.core._same_finding import same_finding
-from execution.core.apply import throttle_name
+from execution.core._calls.attachments import full_receipt, opened_receipt
+from execution.core._calls.check_fields import ADVISORY_FIELD, STATE_FIELD
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._decisions.apply import throttle_name
+from execution.core._plans.groups import is_group, progress_of
+from execution.core._plans.same_finding import same_finding
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import CheckGate
 from execution.core.outcomes import CannotTell, Receipt

@@ -11,9 +11,9 @@ from functools import partial
 from execution.api._watch import Watch, for_journal
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
 from execution.api.redaction import secrets_of
-from execution.core._check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
-from execution.core._readings import Readings, is_same_state, to_document
-from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._calls.check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
+from execution.core._calls.readings import Readings, is_same_state, to_document
+from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.outcomes import Absent, CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Ports

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from _remit._timeouts import timeout
 from execution.api.user_code import UserCodeError
-from execution.core._preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
+from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.outcomes import FailureClass, Unprepared
 
 PREVIEW_S_MAX: Final = 14.0

@@ -22,11 +22,11 @@ from execution.api.compiler import _compile_definition
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Operation, Step
 from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
-from execution.core._attachments import full_receipt, is_erased, unsealed_plan
-from execution.core._check_fields import OUTLOOK_FIELD, WARNING_FIELD
-from execution.core._readings import from_document, is_same_state
-from execution.core._tools import has_tool_error
-from execution.core._undo import (
+from execution.core._calls.attachments import full_receipt, is_erased, unsealed_plan
+from execution.core._calls.check_fields import OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._calls.readings import from_document, is_same_state
+from execution.core._calls.tools import has_tool_error
+from execution.core._calls.undo import (
     ALREADY_UNDONE,
     CHANGED_SINCE,
     NOT_UNDOABLE,

@@ -16,8 +16,7 @@ from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._projection import STATE_FIELD
-from execution.core._readings import (
+from execution.core._calls.readings import (
     CURRENT,
     STATE_UNCLEAR,
     Readings,
@@ -25,8 +24,9 @@ from execution.core._readings import (
     is_same_state,
     to_document,
 )
-from execution.core._undo import CHANGED_SINCE, UNDOES
-from execution.core._undo_projection import active_undo_projection
+from execution.core._calls.undo import CHANGED_SINCE, UNDOES
+from execution.core._plans.projection import STATE_FIELD
+from execution.core._plans.undo_projection import active_undo_projection
 from execution.core.command import SagaState, StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical

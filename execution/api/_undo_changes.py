@@ -9,8 +9,8 @@ from typing import Any, Final, Protocol, runtime_checkable
 from execution.api._change_results import stored_changes
 from execution.api._watch import UndoContext
 from execution.api.redaction import secrets_of
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._check_fields import CHANGES_FIELD
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD
 from execution.views._change_lists import PLAIN_KIND, plural
 from execution.views.titles import TITLE_FIELD, shorten_title
 

@@ -9,12 +9,12 @@ from typing import Any, Protocol, runtime_checkable
 
 from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
-from execution.core._attachments import full_receipt, unsealed_plan
-from execution.core._groups import link_of, progress_of
-from execution.core._readings import Reading, Readings, from_document, is_same_state
+from execution.core._calls.attachments import full_receipt, unsealed_plan
+from execution.core._calls.readings import Reading, Readings, from_document, is_same_state
+from execution.core._calls.undo import CHANGED_SINCE
+from execution.core._plans.groups import link_of, progress_of
+from execution.core._plans.undo_projection import CallReadings, UndoProjection, is_absent
 from execution.core._root_context import root_context
-from execution.core._undo import CHANGED_SINCE
-from execution.core._undo_projection import CallReadings, UndoProjection, is_absent
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
 from execution.core.nested import failed_names
 from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, require_value

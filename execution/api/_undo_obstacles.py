@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.api._undo_guard import load_call_readings
-from execution.core._readings import is_same_state
-from execution.core._undo_projection import CallReadings
+from execution.core._calls.readings import is_same_state
+from execution.core._plans.undo_projection import CallReadings
 from execution.core.command import SagaState
 from execution.engine._group_snapshots import AS_LEFT, load_snapshots
 from execution.store.connection import Connection

@@ -10,9 +10,9 @@ from typing import Any
 from execution.admission._groups import group_proposal
 from execution.api._undo_obstacles import StandingCall, find_obstacle
 from execution.catalog import Catalog
-from execution.core._groups import GROUP_KIND, Outcome, Progress, is_group, link_of, outcome_of, progress_of
-from execution.core._undo import ALREADY_UNDONE, NOT_UNDOABLE, NOT_YET, NOTHING_TO_UNDO, UNDER_WAY, undoes
-from execution.core._undo_order import undo_order
+from execution.core._calls.undo import ALREADY_UNDONE, NOT_UNDOABLE, NOT_YET, NOTHING_TO_UNDO, UNDER_WAY, undoes
+from execution.core._plans.groups import GROUP_KIND, Outcome, Progress, is_group, link_of, outcome_of, progress_of
+from execution.core._plans.undo_order import undo_order
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import ARTICLE, workflow_id
 from execution.engine._group_snapshots import pivot_of

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 
 from execution.api.model import Check, Compensation, Context, Intent
 from execution.api.redaction import contains_secret
-from execution.core._readings import Reading, Readings
+from execution.core._calls.readings import Reading, Readings
 
 VALUE_BYTES_MAX: Final = 1024 * 1024
 AnyContext = Context[Any, Any]
@@ -52,7 +52,7 @@ class Watch(Protocol):
         """Return the two values of the diff for this reading of `current`. The second is None if it is not known."""
 
     def differences(self, ctx: AnyContext, before: Readings, after: Readings) -> Mapping[str, str]:
-        """Return the fields of `execution.core._read_back` if `after` is known to differ from what was approved."""
+        """Return the fields of `execution.core._calls.read_back` if `after` is known to differ from the approval."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,10 +19,10 @@ from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import secrets_of
-from execution.core._attachments import opened_receipt
-from execution.core._read_back import READ_BACK, UNCHANGED, without_read_back
-from execution.core._readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.attachments import opened_receipt
+from execution.core._calls.read_back import READ_BACK, UNCHANGED, without_read_back
+from execution.core._calls.readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.command import StepContext
 from execution.core.definition import Action
 from execution.core.outcomes import (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from execution.core._attachments import is_erased
-from execution.core.apply import throttle_name
+from execution.core._calls.attachments import is_erased
+from execution.core._decisions.apply import throttle_name
 from execution.core.command import Command, parse_params
 from execution.core.outcomes import CannotTell
 from execution.core.states import CommandKind

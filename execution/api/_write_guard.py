@@ -10,9 +10,9 @@ from typing import Any, Final
 from execution.api._compare import edit_digest, require_safe_write
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, secrets_of
-from execution.core._attachments import unsealed_plan
-from execution.core._check_fields import CHANGE_FIELD, PARTS_FIELD, STATE_FIELD, WARNING_FIELD
-from execution.core._readings import CURRENT, Reading, Readings
+from execution.core._calls.attachments import unsealed_plan
+from execution.core._calls.check_fields import CHANGE_FIELD, PARTS_FIELD, STATE_FIELD, WARNING_FIELD
+from execution.core._calls.readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.states import State
 from execution.ports import Ports

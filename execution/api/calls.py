@@ -20,8 +20,8 @@ from execution.api.redaction import REDACTED, contains_secret, redact, secrets_o
 from execution.api.user_code import UserCodeError, call_user_code, catch_user_errors, is_running
 from execution.catalog import Place
 from execution.core import command
-from execution.core._attachments import SALT, SEALED, seal_receipt
-from execution.core._refusals import REFUSALS
+from execution.core._calls.attachments import SALT, SEALED, seal_receipt
+from execution.core._calls.refusals import REFUSALS
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
 from execution.core.identity import BusinessKey, marker

@@ -22,10 +22,10 @@ from execution.api.model import REVISION, Check, Compensation, Effect, Intent, R
 from execution.catalog import IntentTool, Place, StatusWording
 from execution.core import definition as saga
 from execution.core import nested
-from execution.core._attachments import SEALED
-from execution.core._readings import STATE_UNCLEAR
-from execution.core._refusals import REFUSALS
-from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._calls.attachments import SEALED
+from execution.core._calls.readings import STATE_UNCLEAR
+from execution.core._calls.refusals import REFUSALS
+from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports

@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, Literal, TypeVar, get_args
 
 from pydantic import BaseModel, GetCoreSchemaHandler
 
-from execution.core._read_back import NOTICE
+from execution.core._calls.read_back import NOTICE
 from execution.core.events import canonical
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Receipt, Unprepared
 from execution.core.request import Prepared

@@ -17,7 +17,7 @@ from execution.audit.orphans import OrphanSearch
 from execution.audit.report import AuditFinding, AuditReport, AuditScope, FindingKind
 from execution.audit.stalled import find_stalled_work
 from execution.catalog import Catalog
-from execution.core.auditing import Discrepancy
+from execution.core._reviews.auditing import Discrepancy
 from execution.core.states import TERMINAL, ReviewKind
 from execution.engine.observer import Observer
 from execution.ports import Clock, Ports

@@ -7,7 +7,7 @@ from functools import partial
 
 from execution.audit.findings import ReviewOpener
 from execution.catalog import Catalog
-from execution.core.auditing import Discrepancy
+from execution.core._reviews.auditing import Discrepancy
 from execution.core.command import SagaState, parse_params
 from execution.core.outcomes import Foreign
 from execution.core.states import ApprovalState, EffectClass, ReviewKind

@@ -11,8 +11,8 @@ from typing import Final
 
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
 from execution.catalog import Catalog
-from execution.core._undo import undoes
-from execution.core.auditing import (
+from execution.core._calls.undo import undoes
+from execution.core._reviews.auditing import (
     AuditSubject,
     Discrepancy,
     ExpectedEffect,

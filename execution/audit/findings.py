@@ -8,8 +8,8 @@ from typing import Final
 
 from execution.admin import orphans
 from execution.admin.orphans import SystemListing
-from execution.core.apply import lookup_event_body
-from execution.core.auditing import Discrepancy, was_already_reviewed
+from execution.core._decisions.apply import lookup_event_body
+from execution.core._reviews.auditing import Discrepancy, was_already_reviewed
 from execution.core.command import SagaState
 from execution.core.events import FactType
 from execution.core.next_action import DecisionContext, open_review, review_only_context

@@ -15,8 +15,8 @@ from execution.admin.orphans import SystemListing
 from execution.audit.findings import ReviewOpener
 from execution.audit.report import AuditFinding, FindingKind
 from execution.catalog import Catalog
+from execution.core._reviews.orphan import CODE, Orphan, OrphanCloseReason, orphan_facts
 from execution.core.identity import BusinessKey, marker
-from execution.core.orphan import CODE, Orphan, OrphanCloseReason, orphan_facts
 from execution.core.outcomes import CannotTell
 from execution.ports import Clock, Listing, ListsMarkedObjects, Ports
 from execution.store._approvals import orphans

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import dropwhile
 from typing import Final
 
-from execution.core._groups import is_group, link_of, may_have_lost_calls, progress_of
+from execution.core._plans.groups import is_group, link_of, may_have_lost_calls, progress_of
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState, AttemptSettlement, Phase
-from execution.core.verdicts import PERSON
 
 ENDING: Final = "withdrawn"
 WITHDRAWN_BY_AGENT: Final = "withdrawn_by_agent"

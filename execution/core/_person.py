@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core._groups import is_group, listed_calls
-from execution.core._undo import undoes
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import is_group, listed_calls
 from execution.core.command import Command, parse_params
 
 PERSON_PARAMETER: Final = "person"

@@ -266,7 +266,7 @@ class SagaState:
     approvals: tuple[Approval, ...] = ()
     reviews: tuple[Review, ...] = ()
     sealed: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
-    """The erasable documents that the rows refer to, by hash. See `_attachments`."""
+    """The erasable documents that the rows refer to, by hash. See `attachments`."""
 
     def member(self, command_id: str) -> Command:
         """The row with that id (the root included); KeyError when it is not of this saga."""

@@ -17,8 +17,8 @@ from typing import Any, Final
 from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
-from execution.core._attachments import SALT, SEALED, full_receipt, unsealed_plan
-from execution.core._groups import (
+from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
+from execution.core._plans.groups import (
     APPROVAL_SUFFIX,
     GroupLink,
     Reversibility,
@@ -27,8 +27,8 @@ from execution.core._groups import (
     link_of,
     progress_of,
 )
-from execution.core._references import without_referenced
-from execution.core._same_finding import covers_turn, is_provisional, replaces_unseen_object
+from execution.core._plans.references import without_referenced
+from execution.core._plans.same_finding import covers_turn, is_provisional, replaces_unseen_object
 from execution.core.command import Approval, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next

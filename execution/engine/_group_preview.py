@@ -13,18 +13,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
-from execution.core._attachments import SALT, unsealed_plan
-from execution.core._check_fields import ADVISORY_FIELD, DIFF_FIELD
-from execution.core._groups import Reversibility, listed_calls
-from execution.core._preview_limit import TOO_LARGE
-from execution.core._projection import Projection, projecting
-from execution.core._refusals import REFUSALS
+from execution.core._calls.attachments import SALT, unsealed_plan
+from execution.core._calls.check_fields import ADVISORY_FIELD, DIFF_FIELD
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._calls.refusals import REFUSALS
+from execution.core._decisions.outage import is_outage
+from execution.core._plans.groups import Reversibility, listed_calls
+from execution.core._plans.projection import Projection, projecting
+from execution.core._plans.same_finding import same_finding
 from execution.core._root_context import root_context
-from execution.core._same_finding import same_finding
 from execution.core.command import Command, StepContext, receipt_from_json, receipt_json
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
-from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine._rollback_promises import RollbackPromises
 from execution.store._commands.groups import load_documents

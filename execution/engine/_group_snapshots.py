@@ -13,9 +13,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.catalog import Catalog
-from execution.core._attachments import AttachmentKind
-from execution.core._groups import Reversibility, calls_gate, link_of
-from execution.core._readings import Reading, Readings, from_document, to_document
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._calls.readings import Reading, Readings, from_document, to_document
+from execution.core._plans.groups import Reversibility, calls_gate, link_of
 from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.core.unit_of_work import UnitOfWork

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.core._groups import Progress
-from execution.core._readiness import (
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import Progress
+from execution.core._plans.readiness import (
     Observation,
     Readiness,
     ReadinessState,
@@ -21,7 +22,6 @@ from execution.core._readiness import (
     wait_verdict,
     write_step,
 )
-from execution.core._undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.engine._readiness import is_followed, observe_readiness

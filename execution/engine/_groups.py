@@ -1,4 +1,4 @@
-"""Runs a group's gates: the preview, and then one move at a time (`execution.core._groups.next_move`).
+"""Runs a group's gates: the preview, and then one move at a time (`execution.core._plans.groups.next_move`).
 
 A call is inserted in the transaction that lists it in the group's progress, so a crash repeats nothing. The group holds
 no lease and no lock while a call runs. The call wakes it when it ends, and polling covers a lost message.
@@ -17,10 +17,14 @@ from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
 from execution.catalog import Catalog
-from execution.core import _groups
-from execution.core._attachments import AttachmentKind, document_digest
-from execution.core._group_ending import end_group
-from execution.core._groups import (
+from execution.core._calls.attachments import AttachmentKind, document_digest
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._calls.readings import Readings
+from execution.core._calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
+from execution.core._decisions.apply import record_message, record_receipt, void_approvals
+from execution.core._decisions.group_ending import end_group
+from execution.core._plans import groups
+from execution.core._plans.groups import (
     AdmitCall,
     AdmitUndo,
     End,
@@ -33,13 +37,9 @@ from execution.core._groups import (
     Reversibility,
     StopCall,
 )
-from execution.core._preview_limit import TOO_LARGE
-from execution.core._readiness import NOT_READY
-from execution.core._readings import Readings
-from execution.core._references import is_usable, like_sample, value_at, with_value
-from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
-from execution.core._undo_order import UNDO_FIRST, undo_order, undos_needed_first
-from execution.core.apply import record_message, record_receipt, void_approvals
+from execution.core._plans.readiness import NOT_READY
+from execution.core._plans.references import is_usable, like_sample, value_at, with_value
+from execution.core._plans.undo_order import UNDO_FIRST, undo_order, undos_needed_first
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.definition import CheckGate
 from execution.core.events import FactType, canonical
@@ -77,12 +77,12 @@ class _Situation:
 
 async def run_group_gate(drive: LeasedSaga, gate_id: str) -> Next:
     """Run the preview, or make the group's next move."""
-    if drive.saga.member(gate_id).command_type == _groups.PREVIEW_GATE:
+    if drive.saga.member(gate_id).command_type == groups.PREVIEW_GATE:
         return await _preview(drive, gate_id)
-    progress = _groups.progress_of(drive.saga)
+    progress = groups.progress_of(drive.saga)
     if progress.calls:
         return await _make_move(drive, progress)
-    if _groups.is_awaiting_restore_review(drive.saga):
+    if groups.is_awaiting_restore_review(drive.saga):
         return await drive.commit(partial(_pause, drive.env.settings.held_poll_s))
     return await _start(drive, gate_id)
 
@@ -149,7 +149,7 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
     approval = next(each for each in saga.approvals if each.approval_id == progress.approval_id)
     current = await drive.env.store.hot(partial(registry.load_saga, root_id=current_id)) if current_id else None
     now = _Situation(progress=progress, signed=parse_params(approval.subject), current=current)
-    move = _groups.next_move(_state_of(saga, now))
+    move = groups.next_move(_state_of(saga, now))
     if current is not None and _builds_on_current(move, now):
         holdup = await drive.with_heartbeat(find_holdup(drive.env, saga.root, progress, current))
         if holdup is not None:
@@ -181,9 +181,9 @@ def _builds_on_current(move: Move, now: _Situation) -> bool:
 
 def _wait_or_give_up(progress: Progress, holdup: Holdup, draft: UnitOfWork) -> None:
     """A group that was stopped during its last wait is rolled back too."""
-    root, gate_id = draft.root, _groups.calls_gate(draft.saga).command_id
+    root, gate_id = draft.root, groups.calls_gate(draft.saga).command_id
     is_stopped = root.ending is not None and not progress.undos
-    is_final = holdup.is_final and not _groups.is_awaiting_restore_review(draft.saga)
+    is_final = holdup.is_final and not groups.is_awaiting_restore_review(draft.saga)
     if not (is_final or is_stopped):
         _save(draft, progress)
         _pause(holdup.poll_s, draft)
@@ -198,7 +198,7 @@ def _wait_or_give_up(progress: Progress, holdup: Holdup, draft: UnitOfWork) -> N
 
 def _state_of(saga: SagaState, now: _Situation) -> GroupState:
     """Only the newest command is read, because none is admitted until the one before it has succeeded."""
-    progress, newest = now.progress, Outcome.DONE if now.current is None else _groups.outcome_of(now.current)
+    progress, newest = now.progress, Outcome.DONE if now.current is None else groups.outcome_of(now.current)
     calls, undos = [Outcome.DONE] * len(progress.calls), dict.fromkeys(progress.undos, Outcome.DONE)
     if progress.undos:
         undos[progress.newest_undo] = newest
@@ -213,8 +213,8 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
         calls=tuple(calls),
         undos=undos,
         stopping=saga.root.ending is not None or bool(progress.refused_at or progress.unready_at or undos),
-        in_review=_groups.is_awaiting_restore_review(saga),
-        lost_calls=_groups.may_have_lost_calls(saga),
+        in_review=groups.is_awaiting_restore_review(saga),
+        lost_calls=groups.may_have_lost_calls(saga),
         unready=bool(progress.unready_at),
         undo_order=undo_order(now.signed["steps"]),
     )
@@ -223,11 +223,11 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
 def _with_failure(draft: UnitOfWork, now: _Situation) -> Progress:
     """Record why the group stops, if that is the outcome of its last call."""
     progress, call = now.progress, now.current
-    outcome = Outcome.DONE if call is None or progress.undos else _groups.outcome_of(call)
+    outcome = Outcome.DONE if call is None or progress.undos else groups.outcome_of(call)
     if call is None or outcome is Outcome.DONE:
         return progress
     if draft.root.ending is None:
-        code = _groups.error_code_of(call)
+        code = groups.error_code_of(call)
         draft.set(draft.root.command_id, ending="revoked" if code == "revoked" else "failed", error_code=code)
     return replace(progress, failed_at=len(progress.calls)) if outcome is Outcome.FAILED else progress
 
@@ -240,12 +240,12 @@ def _end(drive: LeasedSaga, now: _Situation, end: End, snapshot: Readings, draft
 
 def _save(draft: UnitOfWork, progress: Progress) -> None:
     """Store the progress. Like an attempt, it shows that the group is not what crashes workers."""
-    gate = _groups.calls_gate(draft.saga)
+    gate = groups.calls_gate(draft.saga)
     draft.set(gate.command_id, receipt=progress.stored(), claim_count=gate.attempt_count)
 
 
 def _pause(seconds: float, draft: UnitOfWork) -> None:
-    draft.set(_groups.calls_gate(draft.saga).command_id, next_check_at_ms=draft.now_ms + int(seconds * 1000))
+    draft.set(groups.calls_gate(draft.saga).command_id, next_check_at_ms=draft.now_ms + int(seconds * 1000))
 
 
 def _poll_s(drive: LeasedSaga, current: SagaState | None) -> float:
@@ -296,7 +296,7 @@ async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
 def _list_command(
     drive: LeasedSaga, now: _Situation, link: GroupLink, command_id: str, snapshot: Readings, draft: UnitOfWork
 ) -> None:
-    gate_id, body = _groups.calls_gate(draft.saga).command_id, {"call": link.position, "command_id": command_id}
+    gate_id, body = groups.calls_gate(draft.saga).command_id, {"call": link.position, "command_id": command_id}
     if link.rollback:
         progress = _with_failure(draft, now)
         _save(draft, progress.with_undo(link.position, command_id))
@@ -322,7 +322,7 @@ def _record_refusal(now: _Situation, link: GroupLink, code: str, draft: UnitOfWo
         progress = replace(progress, undo_refused_at=link.position, undo_refusal=code)
     _save(draft, progress)
     finding = {"code": code, "where": f"{'undo of ' * link.rollback}call {link.position}", "detail": ""}
-    draft.note(_groups.calls_gate(draft.saga).command_id, FactType.FINDINGS, {"findings": [finding]})
+    draft.note(groups.calls_gate(draft.saga).command_id, FactType.FINDINGS, {"findings": [finding]})
     if draft.root.ending is None:
         draft.set(draft.root.command_id, ending="failed", error_code=code)
 

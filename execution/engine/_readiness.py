@@ -13,9 +13,9 @@ from dataclasses import asdict
 from functools import partial
 from typing import Final
 
-from execution.core._attachments import AttachmentKind, is_erased
-from execution.core._groups import link_of
-from execution.core._readiness import FOLLOW_MS, Observation, ReadinessState, next_observation, write_step
+from execution.core._calls.attachments import AttachmentKind, is_erased
+from execution.core._plans.groups import link_of
+from execution.core._plans.readiness import FOLLOW_MS, Observation, ReadinessState, next_observation, write_step
 from execution.core.command import SagaState
 from execution.core.events import FactType
 from execution.core.outcomes import CannotTell

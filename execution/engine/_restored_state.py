@@ -15,12 +15,12 @@ from functools import partial
 from typing import Any, Final, Protocol, runtime_checkable
 
 from execution.admission._groups import StoredCall
-from execution.core._attachments import AttachmentKind
-from execution.core._groups import RESTORED, is_group, listed_calls, progress_of
-from execution.core._readings import Reading, Readings, from_document, to_document
-from execution.core._restored_steps import NOTHING_CHANGED, STATE_CHANGED
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._calls.readings import Reading, Readings, from_document, to_document
+from execution.core._calls.undo import undoes
+from execution.core._decisions.restored_steps import NOTHING_CHANGED, STATE_CHANGED
+from execution.core._plans.groups import RESTORED, is_group, listed_calls, progress_of
 from execution.core._root_context import root_context
-from execution.core._undo import undoes
 from execution.core.command import Approval, Command, Review, SagaState, StepContext
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.events import canonical

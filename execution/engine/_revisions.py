@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core.apply import action_of, gate_of, void_approvals
+from execution.core._decisions.apply import action_of, gate_of, void_approvals
 from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.next_action import Next

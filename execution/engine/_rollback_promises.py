@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._check_fields import OUTLOOK_FIELD
-from execution.core._groups import Reversibility
-from execution.core._undo_projection import may_be_same_name, may_be_within
+from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._decisions.outage import is_outage
+from execution.core._plans.groups import Reversibility
+from execution.core._plans.undo_projection import may_be_same_name, may_be_within
 from execution.core.command import StepContext
-from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports
 

@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from execution.core._groups import is_awaiting_restore_review, link_of
-from execution.core._order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
-from execution.core.apply import void_approvals
+from execution.core._calls.order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
+from execution.core._decisions.apply import void_approvals
+from execution.core._plans.groups import is_awaiting_restore_review, link_of
 from execution.core.command import Command, DueSaga, SagaState
 from execution.core.next_action import Next, release_held_steps
 from execution.core.states import ApprovalState, Blocker, CommandKind

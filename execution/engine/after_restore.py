@@ -10,8 +10,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from execution.core._group_ending import review_restored_group
-from execution.core._groups import is_group
+from execution.core._decisions.group_ending import review_restored_group
+from execution.core._plans.groups import is_group
 from execution.core.command import Attempt, SagaState
 from execution.core.next_action import reject_ruling, review_only_context
 from execution.core.states import TERMINAL, AttemptCause, CommandKind, EffectClass, Phase, State

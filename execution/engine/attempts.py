@@ -13,10 +13,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from execution.core import decide
-from execution.core._attachments import AttachmentKind
-from execution.core._groups import link_of
-from execution.core.apply import (
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._decisions import decide
+from execution.core._decisions.apply import (
     REBASED,
     RULED_ABSENT,
     apply_decision,
@@ -28,12 +27,15 @@ from execution.core.apply import (
     settle_found_attempt,
     step_of,
 )
+from execution.core._decisions.decide import StepDecision
+from execution.core._decisions.outage import is_outage, is_unavailable
+from execution.core._decisions.progress import missed_schedule
+from execution.core._decisions.recheck import failed_pivot
+from execution.core._plans.groups import link_of
 from execution.core.command import Attempt, SagaState
-from execution.core.decide import StepDecision
 from execution.core.definition import Action, Forward
 from execution.core.events import FactType
 from execution.core.next_action import Next
-from execution.core.outage import is_outage, is_unavailable
 from execution.core.outcomes import (
     CannotTell,
     Failed,
@@ -47,9 +49,7 @@ from execution.core.outcomes import (
     Unsent,
     WriteOutcome,
 )
-from execution.core.progress import missed_schedule
 from execution.core.quiescence import SEND_BUDGET_S, parse_terms, serialize_terms, visibility_delay_s
-from execution.core.recheck import failed_pivot
 from execution.core.request import Prepared, checks_send_budget, readings_before, reports_writes
 from execution.core.states import AttemptCause, AttemptSettlement, Blocker, EffectClass, Phase, ResendPolicy, State
 from execution.core.transitions import Trigger

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.admission.new_saga import ARTIFACT
-from execution.core.decide import StepDecision
+from execution.core._decisions.decide import StepDecision
 from execution.core.definition import Compare, ThreeWayComparison
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Refused, WriteOutcome
 from execution.engine.leased_saga import LeasedSaga

@@ -10,17 +10,24 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from execution.core import decide
-from execution.core._attachments import SEALED, split_off_erasable_subject
-from execution.core._groups import is_group, link_of
-from execution.core._preview_limit import TOO_LARGE
-from execution.core.apply import apply_decision, gate_of, landed_receipt, record_message, record_receipt, void_approvals
+from execution.core._calls.attachments import SEALED, split_off_erasable_subject
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._decisions import decide
+from execution.core._decisions.apply import (
+    apply_decision,
+    gate_of,
+    landed_receipt,
+    record_message,
+    record_receipt,
+    void_approvals,
+)
+from execution.core._decisions.decide import StepDecision
+from execution.core._decisions.outage import is_unavailable
+from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
-from execution.core.decide import StepDecision
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next, open_review
-from execution.core.outage import is_unavailable
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, Refused
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger

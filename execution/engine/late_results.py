@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from execution.core.apply import settle_attempt
+from execution.core._decisions.apply import settle_attempt
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import FactType
 from execution.core.outcomes import Lost, WriteOutcome

@@ -17,14 +17,14 @@ from typing import Any, Final, TypeVar
 
 from execution.bus._signals import Signals
 from execution.catalog import Catalog
-from execution.core.apply import action_of, step_of, step_state, throttle_name
+from execution.core._decisions.apply import action_of, step_of, step_state, throttle_name
+from execution.core._decisions.decide import StepState
+from execution.core._decisions.outage import backoff_s, is_outage, outage_s
+from execution.core._decisions.progress import advance
 from execution.core.command import Command, DueSaga, SagaState, StepContext, parse_params
-from execution.core.decide import StepState
 from execution.core.definition import Action, SagaDefinition
 from execution.core.next_action import DecisionContext, Next, Wait, no_evidence
-from execution.core.outage import backoff_s, is_outage, outage_s
 from execution.core.outcomes import CannotTell, LookupResult, WriteOutcome
-from execution.core.progress import advance
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.core.windows import FreezeWindows

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from execution.core import nested
-from execution.core._attachments import full_receipt, unsealed_plan
-from execution.core.apply import action_of, landed_receipt, step_of
+from execution.core._calls.attachments import full_receipt, unsealed_plan
+from execution.core._decisions.apply import action_of, landed_receipt, step_of
+from execution.core._decisions.duplicates import removal_target
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.definition import Action, SagaDefinition
-from execution.core.duplicates import removal_target
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
 from execution.core.states import CommandKind, EffectClass

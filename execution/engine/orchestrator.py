@@ -14,10 +14,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, assert_never
 
-from execution.core._groups import calls_gate, is_group, link_of
+from execution.core._decisions.apply import landed_receipt
+from execution.core._decisions.progress import advance, is_resolved_by_late_result
+from execution.core._decisions.recheck import recheck_times
+from execution.core._decisions.schedules import request_deadline_ms
+from execution.core._plans.groups import calls_gate, is_group, link_of
 from execution.core._run import begin_run
-from execution.core._schedules import request_deadline_ms
-from execution.core.apply import landed_receipt
 from execution.core.command import Command, DueSaga, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import (
@@ -32,8 +34,6 @@ from execution.core.next_action import (
     open_review,
     release_held_steps,
 )
-from execution.core.progress import advance, is_resolved_by_late_result
-from execution.core.recheck import recheck_times
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from _remit._timeouts import timeout
+from execution.core._decisions.outage import is_outage
 from execution.core.command import StepContext
 from execution.core.definition import (
     Action,
@@ -23,7 +24,6 @@ from execution.core.definition import (
     Forward,
     ThreeWayComparison,
 )
-from execution.core.outage import is_outage
 from execution.core.outcomes import (
     STILL_WORKING,
     CannotTell,

@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.core._groups import GroupLink, link_of
+from execution.core._plans.groups import GroupLink, link_of
 from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.next_action import UNSTARTED, forward_rows

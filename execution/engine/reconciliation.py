@@ -6,16 +6,27 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core import decide
-from execution.core._restored_steps import awaits_earlier_lookup, is_restored, open_placeholders, settle_placeholders
-from execution.core.apply import apply_decision, landed_receipt, lookup_event_body, record_message, settle_found_attempt
+from execution.core._decisions import decide
+from execution.core._decisions.apply import (
+    apply_decision,
+    landed_receipt,
+    lookup_event_body,
+    record_message,
+    settle_found_attempt,
+)
+from execution.core._decisions.decide import StepDecision, StepState
+from execution.core._decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object
+from execution.core._decisions.recheck import next_recheck_ms, settle_quiescent_attempts
+from execution.core._decisions.restored_steps import (
+    awaits_earlier_lookup,
+    is_restored,
+    open_placeholders,
+    settle_placeholders,
+)
 from execution.core.command import Command, SagaState
-from execution.core.decide import StepDecision, StepState
-from execution.core.duplicates import count_duplicates, is_already_reported, must_keep_own_object
 from execution.core.events import FactType
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, LookupResult, Pending, Present
-from execution.core.recheck import next_recheck_ms, settle_quiescent_attempts
 from execution.core.states import AttemptCause, Blocker, CompensationState, EffectClass, ResendPolicy, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork

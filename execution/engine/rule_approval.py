@@ -18,13 +18,13 @@ from typing import Final
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
-from execution.core._attachments import SEALED, document_digest, full_subject
-from execution.core._check_fields import WARNING_FIELD
-from execution.core._groups import is_group, link_of
-from execution.core._order import WriteOrder
+from execution.core._calls.attachments import SEALED, document_digest, full_subject
+from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.order import WriteOrder
+from execution.core._calls.tools import has_tool_error, intent_name, required_token_action
+from execution.core._calls.undo import undoes
 from execution.core._person import person_of
-from execution.core._tools import has_tool_error, intent_name, required_token_action
-from execution.core._undo import undoes
+from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, Command, SagaState, parse_params
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next

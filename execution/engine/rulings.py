@@ -12,8 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
-from execution.core._restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
-from execution.core.apply import (
+from execution.core._decisions.apply import (
     REBASED,
     RULED_ABSENT,
     is_refusal_unconfirmed,
@@ -23,20 +22,22 @@ from execution.core.apply import (
     settle_found_attempt,
     void_approvals,
 )
-from execution.core.command import Command, Review
-from execution.core.compensation import plan_removals
-from execution.core.definition import CheckGate
-from execution.core.duplicates import (
+from execution.core._decisions.compensation import plan_removals
+from execution.core._decisions.duplicates import (
     must_keep_own_object,
     newer_duplicate_facts,
     removable_duplicates,
     removal_review_id,
     removal_target,
 )
+from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
+from execution.core._decisions.stale_gates import pivot_done, skip_unapproved_notifications
+from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
+from execution.core.command import Command, Review
+from execution.core.definition import CheckGate
 from execution.core.events import FactType
 from execution.core.next_action import Next, clear_finished_blockers, journal_ruling, open_review, reject_ruling
 from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Pending, Present, Receipt
-from execution.core.stale_gates import pivot_done, skip_unapproved_notifications
 from execution.core.states import (
     AttemptCause,
     AttemptSettlement,
@@ -51,7 +52,6 @@ from execution.core.states import (
 )
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.core.verdicts import FINDINGS, is_untried_compensation
 from execution.engine._restored_state import objection_to_continuing
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy import signed_acts

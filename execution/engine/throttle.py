@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.bus.fair_queue import FairQueue
-from execution.core.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
+from execution.core._decisions.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
 from execution.core.outcomes import (
     IN_PROGRESS,
     Absent,

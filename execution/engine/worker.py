@@ -20,8 +20,8 @@ from execution.bus.memory import MemoryBus
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
 from execution.catalog import Catalog
+from execution.core._decisions.outage import Pause
 from execution.core.command import DueSaga
-from execution.core.outage import Pause
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.orchestrator import release_lease, run_saga
 from execution.engine.performer import Performer

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from execution.core._changes import ChangeList
-from execution.core._check_fields import CHANGES_FIELD, FACTS_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.changes import ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, UNSEEN_FIELD, WARNING_FIELD
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""The authority that an approval gives to a schedule beyond the grant (see `execution.core._schedules`).
+"""The authority that an approval gives to a schedule beyond the grant (see `execution.core._decisions.schedules`).
 
 It replaces only the grant's expiry. Revocations, freezes, the token's scope and policy changes apply as before.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from execution.core._schedules import long_schedule_of
+from execution.core._decisions.schedules import long_schedule_of
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState
 from execution.policy.approvers import Approvers, approval_problem

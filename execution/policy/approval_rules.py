@@ -16,7 +16,7 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.core._tools import intent_name
+from execution.core._calls.tools import intent_name
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.policy import signed_acts

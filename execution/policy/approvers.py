@@ -24,9 +24,9 @@ from capabilities import base64url
 from capabilities._passkeys import PREFIX, Passkey
 from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_valid_signature
-from execution.core._groups import is_group, listed_calls
+from execution.core._decisions.apply import gate_of, step_of
 from execution.core._person import responsible_person, undo_requester_of
-from execution.core.apply import gate_of, step_of
+from execution.core._plans.groups import is_group, listed_calls
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import FactType, canonical

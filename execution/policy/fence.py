@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from execution.core._groups import link_of
-from execution.core._tools import required_token_action
-from execution.core.apply import gate_of, landed_receipt
+from execution.core._calls.tools import required_token_action
+from execution.core._decisions.apply import gate_of, landed_receipt
+from execution.core._plans.groups import link_of
 from execution.core.command import Attempt, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.identity import resource_name

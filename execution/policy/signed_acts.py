@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, OperatorKey, sign_act
+from execution.core._decisions.duplicates import duplicates_as_facts
 from execution.core.command import Review
-from execution.core.duplicates import duplicates_as_facts
 from execution.core.events import canonical
 from execution.core.states import Verdict
 from execution.policy.approvers import Approvers

@@ -301,7 +301,7 @@ ORPHANS: Final = Table(
     _maybe("signature"),
     Index("uq_orphans_open", "tenant", "system", "resource_id", unique=True, **_where("closed_at_ms IS NULL")),
 )
-"""Reviews of external objects that belong to no command (`execution.core.orphan`)."""
+"""Reviews of external objects that belong to no command (`execution.core._reviews.orphan`)."""
 
 OUTBOX: Final = Table(
     "outbox",

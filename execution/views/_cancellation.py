@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command
 from execution.core.events import FactType
-from execution.core.verdicts import PERSON
 from execution.policy.restrictions import ITSELF
 from execution.store._commands.journal import events_of_types
 from execution.store.connection import Connection

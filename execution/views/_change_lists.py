@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD
-from execution.core._groups import Reversibility
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD
+from execution.core._plans.groups import Reversibility
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 from uuid import UUID
 
-from execution.core._all_changes import unpack
-from execution.core._attachments import full_receipt
-from execution.core._changes import Change, ChangeAction, ChangeValue
-from execution.core._check_fields import DIFF_FIELD
-from execution.core._groups import is_group
-from execution.core._read_back import NEW_KEYS
+from execution.core._calls.all_changes import unpack
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.changes import Change, ChangeAction, ChangeValue
+from execution.core._calls.check_fields import DIFF_FIELD
+from execution.core._calls.read_back import NEW_KEYS
+from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
 from execution.views._change_lists import signed_changes
 from execution.views.search import search_words

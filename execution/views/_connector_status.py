@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import Final
 
 from execution.catalog import Catalog
-from execution.core._check_fields import OUTLOOK_FIELD
-from execution.core._groups import Outcome, outcome_of
-from execution.core._preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
-from execution.core._undo import undoes
+from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.proposal import CommandView

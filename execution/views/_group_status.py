@@ -10,15 +10,15 @@ from typing import Any, Final
 
 from execution.catalog import Catalog
 from execution.core._agent_withdrawal import WITHDRAWN_BY_AGENT
-from execution.core._groups import (
+from execution.core._calls.media import split_media
+from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
+from execution.core._plans.groups import (
     PARTLY_DONE,
     Reversibility,
     is_awaiting_restore_review,
     may_have_lost_calls,
     progress_of,
 )
-from execution.core._media import split_media
-from execution.core._preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, Blocker, RejectionReason, State

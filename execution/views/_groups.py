@@ -12,9 +12,11 @@ from enum import StrEnum
 from typing import Any
 
 from execution.admission._groups import StoredCall
-from execution.core._attachments import unsealed_plan
-from execution.core._check_fields import WARNING_FIELD
-from execution.core._groups import (
+from execution.core._calls.attachments import unsealed_plan
+from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._calls.undo import UNDOES
+from execution.core._plans.groups import (
     Outcome,
     Progress,
     Reversibility,
@@ -25,10 +27,8 @@ from execution.core._groups import (
     outcome_of,
     progress_of,
 )
-from execution.core._readiness import startup_in
-from execution.core._same_finding import has_only_own_fields
-from execution.core._tools import wrapped_tool_name
-from execution.core._undo import UNDOES
+from execution.core._plans.readiness import startup_in
+from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
 from execution.engine._group_preview import DIFF, Preview

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core._groups import GROUP_KIND, LINK, is_group, listed_calls, progress_of
+from execution.core._plans.groups import GROUP_KIND, LINK, is_group, listed_calls, progress_of
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import Blocker
 from execution.store._commands import registry

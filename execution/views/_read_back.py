@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from execution.core._attachments import full_receipt
-from execution.core._check_fields import WARNING_FIELD
-from execution.core._read_back import DIFFERS, NOT_STORED, NOTICE, PARTIAL, READ_BACK, STORED, UNFINISHED
-from execution.core._refusals import REFUSALS
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.read_back import DIFFERS, NOT_STORED, NOTICE, PARTIAL, READ_BACK, STORED, UNFINISHED
+from execution.core._calls.refusals import REFUSALS
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 from execution.proposal import CommandView

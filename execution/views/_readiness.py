@@ -7,10 +7,10 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._attachments import unsealed_saga
-from execution.core._changes import ChangeAction
-from execution.core._groups import Progress, link_of, listed_calls, progress_of
-from execution.core._readiness import (
+from execution.core._calls.attachments import unsealed_saga
+from execution.core._calls.changes import ChangeAction
+from execution.core._plans.groups import Progress, link_of, listed_calls, progress_of
+from execution.core._plans.readiness import (
     CONTINUES,
     FOLLOW_MS,
     NOT_READY,
@@ -22,7 +22,7 @@ from execution.core._readiness import (
     startup_of,
     write_step,
 )
-from execution.core._undo_order import UNDO_FIRST
+from execution.core._plans.undo_order import UNDO_FIRST
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind, State
 from execution.proposal import CommandView, SystemMessage

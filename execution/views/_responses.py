@@ -9,10 +9,10 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from execution.core._attachments import SEALED, AttachmentKind, full_receipt
-from execution.core._media import split_media
-from execution.core._read_back import NEW_KEYS
-from execution.core._tools import TOOL_ERROR, has_tool_error
+from execution.core._calls.attachments import SEALED, AttachmentKind, full_receipt
+from execution.core._calls.media import split_media
+from execution.core._calls.read_back import NEW_KEYS
+from execution.core._calls.tools import TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import BusinessKey, marker
 from execution.core.states import CommandKind, CompensationState, State

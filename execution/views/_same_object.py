@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from execution.core._groups import is_group
-from execution.core._objects import is_title_hash, objects_of
+from execution.core._calls.objects import is_title_hash, objects_of
+from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState
 from execution.proposal import CommandView
 from execution.store._commands import registry

@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Final
 
 from execution.catalog import Catalog
-from execution.core._attachments import unsealed_plan
-from execution.core._media import Block, split_media
-from execution.core._tools import TOOL_ERROR, has_tool_error, wrapped_tool_name
+from execution.core._calls.attachments import unsealed_plan
+from execution.core._calls.media import Block, split_media
+from execution.core._calls.tools import TOOL_ERROR, has_tool_error, wrapped_tool_name
 from execution.core.command import SagaState
 from execution.core.states import State
 from execution.proposal import CommandView

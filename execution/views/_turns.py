@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from execution.catalog import Catalog
-from execution.core._order import WriteOrder, held_after
+from execution.core._calls.order import WriteOrder, held_after
 from execution.core.command import SagaState
 from execution.core.states import Blocker
 from execution.proposal import CommandView

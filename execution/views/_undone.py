@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Final
 
 from execution.catalog import Catalog
-from execution.core._groups import Reversibility, is_group, link_of, progress_of
-from execution.core._readings import from_document, is_same_state
-from execution.core._undo import undoes
+from execution.core._calls.readings import from_document, is_same_state
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import Reversibility, is_group, link_of, progress_of
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import State
 from execution.proposal import CommandView

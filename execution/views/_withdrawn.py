@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from execution.core._agent_withdrawal import is_withdrawn_by_agent, was_approved
-from execution.core._groups import is_group, may_have_lost_calls, progress_of
+from execution.core._plans.groups import is_group, may_have_lost_calls, progress_of
 from execution.core.command import SagaState
 from execution.proposal import CommandView
 

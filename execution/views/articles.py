@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from execution.core._undo import UNDOES
+from execution.core._calls.undo import UNDOES
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State

@@ -8,8 +8,8 @@ enforces both limits and the worker verifies the signatures of renewals.
 import json
 from typing import Any
 
-from execution.core._groups import is_group, link_of
-from execution.core._schedules import long_schedule_of, request_deadline_ms
+from execution.core._decisions.schedules import long_schedule_of, request_deadline_ms
+from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, SagaState
 from execution.core.states import EffectClass
 from execution.engine.reauthorization import load_authorizations

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from execution.core._decisions.stale_gates import is_overtaken
 from execution.core.command import SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding
-from execution.core.stale_gates import is_overtaken
 from execution.core.states import CommandKind, CompensationState, State
 from execution.ports import Ports
 

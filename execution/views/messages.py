@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.catalog import StatusWording
+from execution.core._calls.tools import has_tool_error
 from execution.core._person import person_of
-from execution.core._tools import has_tool_error
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, Blocker, EffectClass, Phase, RejectionReason, State

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core.apply import throttle_name
+from execution.core._decisions.apply import throttle_name
+from execution.core._decisions.outage import CREDENTIALS_REJECTED, backoff_s, is_misconfigured, is_unavailable
 from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition
-from execution.core.outage import CREDENTIALS_REJECTED, backoff_s, is_misconfigured, is_unavailable
 from execution.core.outcomes import IN_PROGRESS
 from execution.proposal import NOBODY, CommandView, WaitingFor
 from execution.text.timestamps import format_timestamp

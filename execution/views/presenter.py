@@ -6,8 +6,8 @@ import json
 from collections.abc import Mapping
 
 from execution.catalog import StatusWording
-from execution.core._restored_steps import INCONCLUSIVE_READINGS
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass, ReviewKind, State, Verdict
 from execution.store.connection import Connection

@@ -12,13 +12,13 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._attachments import unsealed_saga
-from execution.core.apply import action_of, lookup_event_body, resend_policy
+from execution.core._calls.attachments import unsealed_saga
+from execution.core._decisions.apply import action_of, lookup_event_body, resend_policy
+from execution.core._reviews.verdicts import describe_review, describe_verdict
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
 from execution.core.states import ApprovalState, CommandKind, EffectClass, ResendPolicy, ReviewKind, State, Verdict
-from execution.core.verdicts import describe_review, describe_verdict
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
 from execution.proposal import SystemMessage

@@ -18,9 +18,9 @@ from execution.admission.history import ObjectState, load_object_state
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
-from execution.core._attachments import is_erased, unsealed_saga
-from execution.core._groups import is_group
+from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._person import person_of
+from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
 from execution.core.states import (

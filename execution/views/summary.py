@@ -8,10 +8,10 @@ from typing import Final
 
 from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
-from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
+from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
+from execution.core._decisions.stale_gates import is_overtaken
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.definition import CheckGate, SagaDefinition
-from execution.core.stale_gates import is_overtaken
 from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, EffectClass, ReviewKind, State
 from execution.core.states import NOT_RUN as NOT_RUN

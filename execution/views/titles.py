@@ -6,8 +6,8 @@ import unicodedata
 from collections.abc import Sequence
 from typing import Final
 
-from execution.core._attachments import full_params, full_receipt
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.attachments import full_params, full_receipt
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
 from execution.core.states import CommandKind

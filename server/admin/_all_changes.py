@@ -9,8 +9,8 @@ import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from execution.core._all_changes import DecimalText, count_cut_values, unpack
-from execution.core._changes import Change
+from execution.core._calls.all_changes import DecimalText, count_cut_values, unpack
+from execution.core._calls.changes import Change
 from execution.engine._group_preview import Preview
 from execution.store._commands.groups import load_document
 from execution.store.connection import Connection

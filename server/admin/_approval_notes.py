@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from execution.core._attachments import full_receipt
-from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
-from execution.core._order import held_after
-from execution.core._projection import ADVISORY_FIELD
-from execution.core._restored_steps import NOTHING_CHANGED, asks_whether_it_ran
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
+from execution.core._calls.order import held_after
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
+from execution.core._plans.projection import ADVISORY_FIELD
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from execution.store._approvals import attention

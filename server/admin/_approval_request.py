@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.api._compare import DIFF_FIELD
-from execution.core._check_fields import OUTLOOK_FIELD, WARNING_FIELD
-from execution.core._groups import Reversibility
-from execution.core._same_finding import has_only_own_fields
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.check_fields import OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._plans.groups import Reversibility
+from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import Approval, SagaState
 from execution.core.states import State
 from execution.engine.gates import approval_subject

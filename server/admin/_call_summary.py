@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from execution.core._changes import Change, ChangeAction
-from execution.core._undo import undoes
+from execution.core._calls.changes import Change, ChangeAction
+from execution.core._calls.undo import undoes
 from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
 from server.admin._approval_request import CustomApprovalScreen
 

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.core._groups import link_of
+from execution.core._calls.undo import undoes
 from execution.core._person import person_of
-from execution.core._undo import undoes
+from execution.core._plans.groups import link_of
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
-from execution.core.verdicts import PERSON
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._commands import registry

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from execution.admin.operations import OperationRefused
-from execution.core._attachments import sealed_digest
-from execution.core._groups import link_of
+from execution.core._calls.attachments import sealed_digest
+from execution.core._plans.groups import link_of
 from execution.core.command import Command, SagaState
 from execution.store._commands import artifacts, attachments, groups, registry
 from execution.store._objects.undone import undos_of

@@ -11,7 +11,7 @@ from typing import Final
 
 from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
-from execution.core._groups import CALLS_MAX
+from execution.core._plans.groups import CALLS_MAX
 from execution.policy.approvers import Approver
 from execution.ports._reads import UNPUBLISHED_SCOPE
 from server.admin.connectors import consent_of

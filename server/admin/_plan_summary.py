@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core._changes import Change, ChangeAction
-from execution.core._groups import Reversibility
+from execution.core._calls.changes import Change, ChangeAction
+from execution.core._plans.groups import Reversibility
 from execution.proposal import CallView
 from execution.text.invisible_chars import escape_invisible
 from execution.views._change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo, plural

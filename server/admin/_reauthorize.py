@@ -7,7 +7,7 @@ from typing import Any
 
 from execution.admission._groups import StoredCall
 from execution.catalog import Catalog
-from execution.core._groups import GroupLink, is_group, link_of, listed_calls, progress_of
+from execution.core._plans.groups import GroupLink, is_group, link_of, listed_calls, progress_of
 from execution.core.command import SagaState
 from execution.core.definition import StepDefinition
 from execution.engine.reauthorization import _call_terms, authorization_texts, steps_left

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-from execution.core._attachments import full_subject
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.attachments import full_subject
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
 from execution.store._commands import registry

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from execution.core._order import WriteOrder
+from execution.core._calls.order import WriteOrder
 from execution.core.states import ApprovalState
 from execution.proposal import ApprovalView
 from server.admin import approvals
@@ -12,7 +12,7 @@ from server.installation import Installation
 class Selection:
     """Links the calls of wrapped servers that a person approves together, so that a failure holds the rest.
 
-    Approve the proposals in the order in which they were proposed (`execution.core._order.proposal_order`).
+    Approve the proposals in the order in which they were proposed (`execution.core._calls.order.proposal_order`).
     """
 
     def __init__(self, installation: Installation) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core.outage import CREDENTIALS_REJECTED
+from execution.core._decisions.outage import CREDENTIALS_REJECTED
 from execution.store._fleet import server_checks
 from execution.store._fleet.server_checks import ServerCheck
 from execution.store.connection import Connection

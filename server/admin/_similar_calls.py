@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN
-from execution.core._tools import SETS_STATE, intent_name, wrapped_tool_name
+from execution.core._calls.tools import SETS_STATE, intent_name, wrapped_tool_name
 from execution.core.command import parse_params
 from execution.engine.rule_approval import is_beyond_rules, rule_permission
 from execution.policy._rule_facts import FactLimit, preview_facts, preview_needs_person

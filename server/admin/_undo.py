@@ -8,7 +8,7 @@ from functools import partial
 
 from execution.admission.repeat import operator_proposer
 from execution.api._undo_requests import undo_request
-from execution.core._undo import ALREADY_UNDONE, UNDER_WAY
+from execution.core._calls.undo import ALREADY_UNDONE, UNDER_WAY
 from execution.core.command import Command, parse_params
 from execution.core.states import State
 from execution.proposal import IntakeRefused, Proposer

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from execution.core._changes import Change, ChangeAction
+from execution.core._calls.changes import Change, ChangeAction
 from execution.proposal import CallView
 from execution.views._change_lists import changes_of
 from execution.views.titles import shorten_title

@@ -15,7 +15,7 @@ import tomlkit
 
 from _remit import _files
 from capabilities.keyfile import replace_file
-from execution.core._groups import is_group
+from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState
 from execution.core.states import Phase
 from execution.store._commands.registry import active_roots_by_definition

@@ -13,10 +13,10 @@ from typing import Any, Final
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
-from execution.core._attachments import full_subject
-from execution.core._groups import is_group
-from execution.core._order import held_after
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.attachments import full_subject
+from execution.core._calls.order import held_after
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._plans.groups import is_group
 from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState
 from execution.policy.approvers import approval_statement

@@ -1,7 +1,7 @@
 """Explains what, apart from approval, keeps a command from running, and how to clear it."""
 
-from execution.core._groups import is_group
-from execution.core._schedules import long_schedule_of
+from execution.core._decisions.schedules import long_schedule_of
+from execution.core._plans.groups import is_group
 from execution.core.command import SagaState
 from execution.policy.fence import command_scopes
 from execution.store._access import authority

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from execution.core.verdicts import only_page_differs
+from execution.core._reviews.verdicts import only_page_differs
 from execution.store._commands import artifacts
 from execution.store.writer import Store
 from execution.text._line_diff import (

@@ -11,7 +11,7 @@ from typing import Any
 from capabilities.details import GrantAction
 from execution.admission._groups import group_proposal
 from execution.admission.repeat import build_repeat_proposal
-from execution.core._groups import GROUP_KIND
+from execution.core._plans.groups import GROUP_KIND
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.text.timestamps import parse_instant

@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 
 from capabilities.token import Capability
 from execution.catalog import Catalog
-from execution.core._tools import PLAN_DRY_RUN, dry_run_name
+from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
 from execution.proposal import GroupCall, Proposal
 from server.agent_api._reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused

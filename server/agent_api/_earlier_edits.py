@@ -7,7 +7,7 @@ from typing import Any, Final
 from capabilities._reads import read_resource
 from capabilities.details import GrantAction
 from capabilities.token import Capability
-from execution.core._groups import link_of
+from execution.core._plans.groups import link_of
 from execution.core.command import Command, parse_params
 from execution.ports._reads import DEFAULT_SCOPE, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import part_kind

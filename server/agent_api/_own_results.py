@@ -8,7 +8,7 @@ from itertools import islice
 from typing import Any, Final
 
 from capabilities.token import Capability
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
 from execution.proposal import CommandView
 from server.agent_api._reads import CompletedRead
 from server.agent_api.gateway import Gateway, may_see_command

@@ -13,8 +13,8 @@ from pydantic import Field, ValidationError
 
 from capabilities.details import Details
 from execution.admission._groups import group_proposal
-from execution.core._groups import CALLS_MAX
-from execution.core._references import Reference
+from execution.core._plans.groups import CALLS_MAX
+from execution.core._plans.references import Reference
 from execution.proposal import GroupCall, IntakeRefused
 from server.agent_api._requests import ListedCall, PlanCall, ProposalCall
 from server.agent_api._wrapped import WrappedProposeTool

@@ -18,7 +18,7 @@ from capabilities.token import Capability
 from execution.admission._reads import ReadQuotas, admit_read, check_authority
 from execution.bus._signals import NEW_READ, Signals
 from execution.catalog import Catalog
-from execution.core._media import split_media
+from execution.core._calls.media import split_media
 from execution.core.states import State
 from execution.ports import Clock, IdGenerator
 from execution.ports._reads import ReadFailed

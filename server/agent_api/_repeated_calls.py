@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
-from execution.core._objects import is_title_hash
+from execution.core._calls.objects import is_title_hash
 from execution.core.command import Command
 from execution.proposal import GroupCall, Proposal, Proposer
 from execution.store.connection import Connection

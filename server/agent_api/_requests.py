@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
-from execution.core._references import Reference
+from execution.core._plans.references import Reference
 from execution.proposal import Proposal
 
 

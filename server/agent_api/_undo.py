@@ -17,7 +17,7 @@ from execution.admission._undo import undo_proposer
 from execution.admission._withdrawals import Withdrawals
 from execution.api._undo_requests import undo_request as build_request
 from execution.catalog import Catalog
-from execution.core._tools import required_token_action
+from execution.core._calls.tools import required_token_action
 from execution.core.command import Command
 from execution.proposal import CommandView, IntakeRefused, Proposal
 from execution.store.writer import Store

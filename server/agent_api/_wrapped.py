@@ -17,7 +17,7 @@ from pydantic import Field, ValidationError
 from capabilities.details import Details
 from execution import catalog
 from execution.catalog import ServerTool
-from execution.core._tools import dry_run_name
+from execution.core._calls.tools import dry_run_name
 from execution.proposal import IntakeRefused
 from server.agent_api._instructions import WRAPPED_TOO as WRAPPED_TOO
 from server.agent_api._requests import ListedCall, PlanCall

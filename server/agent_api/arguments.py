@@ -28,7 +28,7 @@ from pydantic import (
 from pydantic_core import PydanticCustomError
 
 from capabilities import strict_json
-from execution.core._read_names import BASE_PREFIX
+from execution.core._calls.read_names import BASE_PREFIX
 from execution.text.invisible_chars import has_misleading_chars
 from execution.text.timestamps import TEXT_CHARS_MAX, InvalidTimestamp, parse_instant
 from server.agent_api.errors import GatewayRefused, Refusal, standard_refusal

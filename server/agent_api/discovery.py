@@ -16,7 +16,7 @@ from capabilities.resources import QueryScope
 from capabilities.scope import query_scopes
 from capabilities.token import Capability
 from execution.api.planning import object_ids
-from execution.core._groups import link_of
+from execution.core._plans.groups import link_of
 from execution.core.command import Command
 from execution.core.identity import workflow_id
 from execution.core.states import ApprovalState

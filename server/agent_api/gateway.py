@@ -19,7 +19,7 @@ from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeE
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
 from capabilities.token import Capability, Claims, TokenVerifier
-from execution.core._groups import GROUP_KIND
+from execution.core._plans.groups import GROUP_KIND
 from execution.core.command import Command
 from execution.core.identity import resource_name
 from execution.ports import Clock

@@ -14,7 +14,7 @@ from typing import Any, Final
 from execution.admission.intake import Intake
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import Command
 from execution.core.definition import ApprovalGate, Part, SagaDefinition, StepDefinition
 from execution.core.identity import BusinessKey

@@ -13,7 +13,7 @@ from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
 from execution.admission.history import load_object_history
 from execution.admission.precedence import next_version
-from execution.core._attachments import full_params, is_erased
+from execution.core._calls.attachments import full_params, is_erased
 from execution.core.command import Command
 from execution.policy.approvers import Approvers
 from execution.ports import Clock

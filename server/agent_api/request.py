@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 
 from capabilities.details import GrantAction, IntentName, grant_action_named
 from capabilities.scope import WITHDRAW_ACTION
-from execution.core._tools import required_token_action
+from execution.core._calls.tools import required_token_action
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal

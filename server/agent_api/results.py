@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema, SkipJsonSchema
 
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.states import CANCELLED, NOT_RUN
 from execution.text.timestamps import format_timestamp
 from server.agent_api.errors import Refusal

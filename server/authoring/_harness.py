@@ -23,7 +23,7 @@ from execution.api.model import Intent, Result
 from execution.audit import Auditor
 from execution.audit.report import AuditScope
 from execution.catalog import Catalog, Place
-from execution.core._attachments import unsealed_saga
+from execution.core._calls.attachments import unsealed_saga
 from execution.core.command import SagaState, parse_receipt
 from execution.core.outcomes import FailureClass, LookupResult, Unprepared, WriteOutcome
 from execution.core.request import Prepared

@@ -8,7 +8,7 @@ from typing import Final
 from rich.console import RenderableType
 
 from capabilities.keys import OperatorKey
-from execution.core._tools import intent_name
+from execution.core._calls.tools import intent_name
 from execution.policy.approval_rules import RuleTerms
 from execution.store._commands.acts import OperatorAct
 from server.admin._similar_calls import SimilarCalls, similar_calls

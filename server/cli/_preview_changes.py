@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from execution.core._changes import Change, ChangeAction
+from execution.core._calls.changes import Change, ChangeAction
 from server.admin import approvals
 from server.admin._all_changes import fields_of
 from server.admin._recheck import with_current_notes

@@ -13,8 +13,8 @@ from rich.padding import Padding
 from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
-from execution.core._all_changes import unpack
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.all_changes import unpack
+from execution.core._calls.tools import wrapped_tool_name
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
 from server.admin._all_changes import cut_values_note, fields_of, signed_results

@@ -250,7 +250,7 @@ def unapprove(
 
 
 async def _is_started_plan(at: Installation, command_id: str) -> bool:
-    from execution.core._groups import is_group, progress_of
+    from execution.core._plans.groups import is_group, progress_of
     from server.admin.lookup import saga_of
 
     saga = await saga_of(at, command_id)

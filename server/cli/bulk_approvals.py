@@ -15,7 +15,7 @@ import typer
 from rich.console import RenderableType
 
 from capabilities.issuer import RiskClass
-from execution.core._order import proposal_order
+from execution.core._calls.order import proposal_order
 from execution.policy.approvers import approvers_needed
 from execution.store._access import authority
 from execution.store._approvals import pending

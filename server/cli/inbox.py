@@ -65,7 +65,7 @@ def add(
 ) -> None:
     """Report that a post or message exists or is missing. Opens a review if the journal disagrees."""
     from execution.admin.inbox import InboundReport, InboxRefused
-    from execution.core.inbound import ReportedOutcome
+    from execution.core._reviews.inbound import ReportedOutcome
 
     if says not in set(ReportedOutcome):
         said = f'The observation must be "there" or "gone", not "{says}".'

@@ -7,7 +7,7 @@ from typing import Any
 
 from rich.console import RenderableType
 
-from execution.core.orphan import BY_HAND, OPTIONS, Orphan
+from execution.core._reviews.orphan import BY_HAND, OPTIONS, Orphan
 from execution.text.timestamps import format_age
 from server.agent_api.results import format_time
 from server.cli.output import render_fields, text_line

@@ -17,7 +17,7 @@ from capabilities.details import IntentName, grant_action_named
 from capabilities.errors import CapabilityError, IssueCode, IssueError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from execution.core._groups import CALLS_MAX
+from execution.core._plans.groups import CALLS_MAX
 from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store._access import authority, token_replays
 from execution.store.connection import Connection

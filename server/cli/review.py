@@ -25,8 +25,8 @@ from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from execution.core._reviews.orphan import Orphan
     from execution.core.command import Review
-    from execution.core.orphan import Orphan
     from execution.core.states import ReviewKind, Verdict
     from execution.ports import Ports
     from execution.store._approvals.pending import ReviewItem
@@ -253,7 +253,7 @@ def _parse_review_kind(name: str | None) -> ReviewKind | None:
 
 
 async def _rule_one(review_id: str, verdict: Verdict, by: ActingOperator, reason: str, *, as_json: bool) -> None:
-    from execution.core.duplicates import duplicates_as_facts
+    from execution.core._decisions.duplicates import duplicates_as_facts
     from execution.core.states import ReviewKind, Verdict
     from server.admin.lookup import find_review
 

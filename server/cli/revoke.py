@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from capabilities.revocation import RevocationKind
-from execution.core._schedules import long_schedule_of
+from execution.core._decisions.schedules import long_schedule_of
 from server.cli.freeze import note_existing_restriction
 from server.cli.options import (
     HomeOption,

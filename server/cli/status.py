@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
 from server.admin.lookup import find_status, saga_of
 from server.cli.freeze import format_restrictions

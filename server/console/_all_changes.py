@@ -9,7 +9,7 @@ from typing import Final
 
 from starlette.responses import Response
 
-from execution.core._changes import Change
+from execution.core._calls.changes import Change
 from execution.store._commands import registry
 from server.admin import approvals
 from server.admin._all_changes import as_csv, cut_values_note, fields_of, load_all_changes, matching

@@ -7,9 +7,9 @@ import json
 from dataclasses import dataclass
 from functools import partial
 
-from execution.core._attachments import is_erased, sealed_digest
-from execution.core._groups import is_group, progress_of
-from execution.core._undo import SAVED_DAYS, SAVED_MS
+from execution.core._calls.attachments import is_erased, sealed_digest
+from execution.core._calls.undo import SAVED_DAYS, SAVED_MS
+from execution.core._plans.groups import is_group, progress_of
 from execution.core.command import SagaState
 from execution.store._commands.acts import OperatorAct
 from execution.store._commands.saved_values import saved_at_ms

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from starlette.responses import Response
 
-from execution.core._groups import is_group, listed_calls, progress_of
+from execution.core._plans.groups import is_group, listed_calls, progress_of
 from execution.core.command import Command
 from execution.proposal import CommandView
 from execution.store._commands import registry

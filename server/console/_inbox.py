@@ -12,7 +12,7 @@ from typing import Final
 from starlette.responses import Response
 
 from capabilities._passkeys import BATCH_MAX
-from execution.core._readiness import ReadinessState
+from execution.core._plans.readiness import ReadinessState
 from execution.policy.restrictions import ITSELF
 from execution.proposal import CommandView
 from execution.store._access import authority

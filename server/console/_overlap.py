@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from execution.core._all_changes import unpack
+from execution.core._calls.all_changes import unpack
 from execution.views._change_lists import signed_changes
 from server.admin import approvals
 from server.admin._all_changes import signed_results

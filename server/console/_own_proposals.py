@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from execution.core._agent_withdrawal import was_approved, withdrawal_obstacle
-from execution.core._groups import is_group, progress_of
 from execution.core._person import responsible_person
+from execution.core._plans.groups import is_group, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.states import Blocker
 from server.admin.approvals import explain_refusals

@@ -14,8 +14,8 @@ from typing import Final
 from capabilities import base64url
 from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
-from execution.core._tools import wrapped_tool_name
-from execution.core._undo import undoes
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._calls.undo import undoes
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.views.status import approval_view

@@ -15,7 +15,7 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
-from execution.core._tools import intent_name
+from execution.core._calls.tools import intent_name
 from execution.policy import signed_acts
 from execution.policy.approval_rules import ADD, ApprovalRule, RuleState, RuleUsage, parse_rules
 from execution.store._commands.acts import OperatorAct

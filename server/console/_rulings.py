@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import ReviewKind, Verdict
 from execution.views.review_case import ReviewCase
 

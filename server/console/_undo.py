@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from execution.catalog import UndoOutlook
-from execution.core._attachments import full_receipt, unsealed_plan
-from execution.core._groups import is_group
-from execution.core._undo import undoes
+from execution.core._calls.attachments import full_receipt, unsealed_plan
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from server.admin._undo import start_undo, undo_obstacle

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
+from execution.core._decisions.outage import Pause
 from execution.core.command import Command
-from execution.core.outage import Pause
 from execution.core.states import State
 from execution.store._commands import registry
 from execution.store._fleet import pauses

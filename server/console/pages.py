@@ -14,12 +14,12 @@ from typing import Any, Final
 from starlette.responses import RedirectResponse, Response
 
 from execution.admission.history import load_object_state
-from execution.core._groups import link_of
+from execution.core._calls.undo import undoes
 from execution.core._person import responsible_person
-from execution.core._undo import undoes
+from execution.core._plans.groups import link_of
+from execution.core._reviews.orphan import BY_HAND, OPTIONS
 from execution.core.command import Command, Review, SagaState
 from execution.core.kinds import kind_of
-from execution.core.orphan import BY_HAND, OPTIONS
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans

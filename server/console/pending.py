@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
-from execution.core._groups import GROUP, link_of
 from execution.core._person import responsible_person
+from execution.core._plans.groups import GROUP, link_of
 from execution.core.states import Blocker, ReviewKind
 from execution.store._approvals import attention, pending
 from execution.store._approvals.attention import WaitingRequest

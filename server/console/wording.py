@@ -13,12 +13,12 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.core._groups import RESTORED
-from execution.core._restored_steps import STATE_CHANGED
+from execution.core._decisions.restored_steps import STATE_CHANGED
+from execution.core._plans.groups import RESTORED
+from execution.core._reviews.verdicts import only_page_differs
 from execution.core.command import Review
 from execution.core.identity import ARTICLE
 from execution.core.states import RejectionReason, ReviewKind
-from execution.core.verdicts import only_page_differs
 from execution.proposal import CommandView
 from execution.text.invisible_chars import escape_invisible
 from execution.views._review_titles import REVIEW_TITLES

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from adapters.upstream._programs import current_program
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.tools import wrapped_tool_name
 from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError

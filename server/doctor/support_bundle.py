@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.credential import redact
-from execution.core._check_fields import (
+from execution.core._calls.check_fields import (
     ALL_CHANGES_FIELD,
     APPROVED_FIELD,
     CHANGES_FIELD,
@@ -30,7 +30,7 @@ from execution.core._check_fields import (
     STARTUP_FIELD,
     WARNING_FIELD,
 )
-from execution.core._read_back import NEW_KEYS, NOT_STORED, STORED
+from execution.core._calls.read_back import NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF

@@ -24,7 +24,7 @@ from execution.api._connector import Call, ConditionalWrite
 from execution.api._undo_requests import undo_request
 from execution.api.clients import Clients
 from execution.catalog import Catalog, CatalogEntry, Place, ToolServer
-from execution.core.apply import landed_receipt
+from execution.core._decisions.apply import landed_receipt
 from execution.core.command import Review, SagaState
 from execution.core.states import ReviewKind, State, Verdict
 from execution.core.unit_of_work import CommitUnit

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from execution.core._attachments import sealed_digest
+from execution.core._calls.attachments import sealed_digest
 from execution.store._commands import registry
 from execution.store._commands.registry import PageCursor
 from execution.store._objects import name_index

@@ -6,7 +6,7 @@ import asyncio
 from functools import partial
 from typing import Final
 
-from execution.core._undo import SAVED_MS
+from execution.core._calls.undo import SAVED_MS
 from execution.store._commands import artifacts
 from execution.store._commands.saved_values import expired_saved_values
 from execution.store.connection import Connection

@@ -15,10 +15,10 @@ from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
 from capabilities.issuer import RiskClass
-from execution.core._groups import is_group
+from execution.core._calls.undo import undoes
 from execution.core._person import agent_with_person, person_of, requester_of
-from execution.core._readiness import FOLLOW_MS
-from execution.core._undo import undoes
+from execution.core._plans.groups import is_group
+from execution.core._plans.readiness import FOLLOW_MS
 from execution.core.command import Command
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from execution.core._attachments import SEALED
-from execution.core._groups import is_group
-from execution.core._tools import wrapped_tool_name
+from execution.core._calls.attachments import SEALED
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._plans.groups import is_group
 from execution.core.command import parse_params
 from execution.store._commands import registry
 from execution.store.connection import Connection

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mcp_types import CallToolResult, ContentBlock, Tool
 
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.states import State
 from server.transport._content import is_text, text_block, tool_output
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from mcp_types import CallToolResult, ContentBlock, TextContent
 from pydantic import TypeAdapter, ValidationError
 
-from execution.core._media import ATTACHMENT, Block, is_attached
+from execution.core._calls.media import ATTACHMENT, Block, is_attached
 
 _BLOCK: Final = TypeAdapter[ContentBlock](ContentBlock)
 _OUTPUT_KEYS: Final = frozenset({"is_error", "note", "status", "headers", "body", "text", "content", "structured"})

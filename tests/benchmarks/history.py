@@ -16,7 +16,7 @@ import sqlalchemy as sa
 
 from adapters.sandbox.running import Sandbox
 from execution.api._undo_guard import _was_replaced
-from execution.core._undo_projection import UndoProjection
+from execution.core._plans.undo_projection import UndoProjection
 from execution.core.identity import generation_suffix
 from execution.sagas.publishing.take_over import check_take_over
 from execution.store import schema

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core.outage import Pause
+from execution.core._decisions.outage import Pause
 from execution.core.outcomes import Unsent
 from execution.engine.throttle import SystemPaused, Throttle, ThrottleRules
 from execution.store import rate_limits

@@ -15,10 +15,10 @@ import pytest
 from sqlalchemy import Connection, create_engine, text, update
 
 from execution.admin import orphans
+from execution.core._reviews.orphan import orphan_facts
 from execution.core.command import Approval, DueSaga, Review, SagaState
 from execution.core.events import canonical
 from execution.core.identity import generation_suffix
-from execution.core.orphan import orphan_facts
 from execution.core.states import ApprovalState, AttemptSettlement, EffectClass, ReviewKind, State, Verdict
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.engine.throttle import Pause

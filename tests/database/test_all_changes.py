@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from execution.core._all_changes import pack, unpack
-from execution.core._check_fields import ALL_CHANGES_FIELD
+from execution.core._calls.all_changes import pack, unpack
+from execution.core._calls.check_fields import ALL_CHANGES_FIELD
 from remit import Change, ChangeAction
 from server.admin._all_changes import as_csv, cut_values_note
 from tests.database.conftest import on_all_databases

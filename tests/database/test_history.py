@@ -111,7 +111,7 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
 
 async def test_a_waiting_command_is_indexed_once_it_has_run_and_unlisted_rows_are_admitted(shop, monkeypatch):
     monkeypatch.setattr(_name_index, "SETTLED_MS", 0)
-    monkeypatch.setattr("execution.core._all_changes.PACKED_BYTES_MAX", 0)
+    monkeypatch.setattr("execution.core._calls.all_changes.PACKED_BYTES_MAX", 0)
     async with connected(shop) as agent:
         waiting = await agent.propose("shop_sql", change("UPDATE product SET cents = 110", 300))
         assert await history(shop, "product") == []

@@ -17,7 +17,7 @@ import pytest
 from sqlalchemy import select
 
 from capabilities.revocation import RevocationKind, RevocationScope
-from execution.core._order import WriteOrder
+from execution.core._calls.order import WriteOrder
 from execution.core.identity import generation_suffix
 from execution.store import schema
 from execution.store._access import authority

@@ -7,7 +7,7 @@ import pytest
 
 from adapters.sandbox.faults import FaultKind
 from execution.admin.inbox import InboundReport, Inbox, InboxRefused, ReceivedReport
-from execution.core.inbound import ReportedOutcome
+from execution.core._reviews.inbound import ReportedOutcome
 from execution.core.states import Verdict
 from execution.store._approvals import inbox as stored
 from execution.store._commands import journal

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core.outage import Pause
+from execution.core._decisions.outage import Pause
 from execution.core.states import Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga

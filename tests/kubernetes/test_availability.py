@@ -6,7 +6,7 @@ import pytest
 
 from adapters._kubernetes.drafting.proposals import draft_delete
 from adapters._kubernetes.preview.budgets import within_budgets
-from execution.core._readiness import ReadinessState
+from execution.core._plans.readiness import ReadinessState
 from server.jobs.digest import claim_due_alerts
 from tests.connectors import call, connected, message
 from tests.integration.wrapped.conftest import _SERVING

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from execution.bus.memory import MemoryBus
-from execution.core._readiness import ReadinessState
+from execution.core._plans.readiness import ReadinessState
 from execution.engine._readiness import Follower
 from server.console.app import console_app
 from server.intents.ports import worker_systems

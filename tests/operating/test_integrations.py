@@ -13,7 +13,7 @@ import pytest
 
 from adapters.sandbox import cloudflare, github, healthchecks
 from adapters.sandbox.faults import FaultKind
-from execution.core.outage import RETRY_WINDOW_S
+from execution.core._decisions.outage import RETRY_WINDOW_S
 from execution.ports import Listing, Severity, SupportsProbe
 from execution.sagas import notifications
 from server import processes

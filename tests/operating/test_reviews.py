@@ -8,9 +8,9 @@ import pytest
 
 from adapters.sandbox.faults import FaultKind
 from execution.admin.operations import OperationRefused
+from execution.core._reviews.verdicts import describe_verdict
 from execution.core.next_action import VERDICTS
 from execution.core.states import ReviewKind, Verdict
-from execution.core.verdicts import describe_verdict
 from tests.desk import Desk
 from tests.integration.passage import CREATE, NOTIFY
 from tests.integration.world import World, proposal

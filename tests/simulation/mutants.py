@@ -14,9 +14,10 @@ from adapters._database.write import repeats
 from execution.admin import operations
 from execution.admission import _insertion, intake
 from execution.api._connector_calls import ConnectorBinding
-from execution.core import apply as core_apply
-from execution.core import command, compensation, decide, progress, quiescence, recheck
+from execution.core import command, quiescence
 from execution.core import unit_of_work as drafts
+from execution.core._decisions import apply as core_apply
+from execution.core._decisions import compensation, decide, progress, recheck
 from execution.core.definition import StepDefinition
 from execution.core.events import GENESIS, next_chained_event
 from execution.core.identity import BusinessKey

@@ -5,8 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from execution.api import _undo_guard
-from execution.core import _groups, compensation, decide, nested
-from execution.core._order import SelectionStep
+from execution.core import nested
+from execution.core._calls.order import SelectionStep
+from execution.core._decisions import compensation, decide
+from execution.core._plans import groups
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
 from execution.engine import _group_approval, _turns, after_restore
@@ -83,20 +85,20 @@ def trusts_the_row_of_a_call(patch):
 
 
 def replaces_move(patch, change):
-    next_move = _groups.next_move
-    patch.setattr(_groups, "next_move", lambda state: change(next_move(state), state))
+    next_move = groups.next_move
+    patch.setattr(groups, "next_move", lambda state: change(next_move(state), state))
 
 
 def skips_a_failed_call(patch):
     def change(move, state):
-        failed = _groups.Outcome.FAILED in state.calls[-1:] and len(state.calls) < len(state.reversibility)
-        return _groups.AdmitCall(len(state.calls) + 1) if failed and not state.stopping else move
+        failed = groups.Outcome.FAILED in state.calls[-1:] and len(state.calls) < len(state.reversibility)
+        return groups.AdmitCall(len(state.calls) + 1) if failed and not state.stopping else move
 
     replaces_move(patch, change)
 
 
 def fails_without_a_rollback(patch):
-    replaces_move(patch, lambda move, _: _groups.End.ROLLED_BACK if isinstance(move, _groups.AdmitUndo) else move)
+    replaces_move(patch, lambda move, _: groups.End.ROLLED_BACK if isinstance(move, groups.AdmitUndo) else move)
 
 
 def continues_from_a_restored_journal(patch):

@@ -3,8 +3,8 @@
 from types import SimpleNamespace
 
 from execution.api._change_results import show_changes, stored_changes
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 
 CONTEXT = SimpleNamespace(key="k", step="changed", settings=None)
 

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from execution.api._change_results import show_changes
-from execution.core._changes import Change, ChangeAction, ChangeList
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from server.console._change import Diff, change_of
 from server.console._field_tables import Cell, FieldTable
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from execution.core._undo import CHANGED_SINCE
+from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import BASE_CHANGED, CannotTell

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from execution.core._undo import CHANGED_SINCE
+from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, Part, StepDefinition
 from execution.core.outcomes import CannotTell, Receipt

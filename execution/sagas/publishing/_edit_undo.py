@@ -17,7 +17,7 @@ from urllib.parse import unquote
 from capabilities.details import GrantAction
 from execution.admission.precedence import next_version
 from execution.catalog import Plan, PreviousVersion, UndoOutlook
-from execution.core._undo import NOT_UNDOABLE, UNDOES
+from execution.core._calls.undo import NOT_UNDOABLE, UNDOES
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.outcomes import Receipt
 from execution.core.states import State

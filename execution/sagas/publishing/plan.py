@@ -19,7 +19,7 @@ from urllib.parse import unquote, urlsplit
 
 from capabilities.identifiers import is_segment
 from execution.catalog import Plan, PreviousVersion
-from execution.core._undo import UNDOES
+from execution.core._calls.undo import UNDOES
 from execution.core.events import canonical
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.proposal import IntakeRefused, Proposal

@@ -17,7 +17,7 @@ from execution.admission.intake import Intake
 from execution.api.clients import Clients
 from execution.api.model import Context, Intent, Rejected, Step, Unavailable
 from execution.catalog import Catalog, ToolServer
-from execution.core._order import WriteOrder, proposal_order
+from execution.core._calls.order import WriteOrder, proposal_order
 from execution.core.command import SagaState, parse_params
 from execution.core.states import ApprovalState, State
 from execution.simulation.bench import SimulationDatabase

@@ -13,9 +13,9 @@ from pydantic import BaseModel
 from execution.api._watch import AnyContext, InversePlan, UndoContext, WatchedIntent
 from execution.api.calls import _ActionCall, _sdk_call_bounds
 from execution.api.model import Check, Compensation, Rejected, Result, Step
-from execution.core._projection import STATE_FIELD, active_projection
-from execution.core._read_back import DIFFERS, READ_BACK
-from execution.core._readings import CURRENT, Reading, Readings
+from execution.core._calls.read_back import DIFFERS, READ_BACK
+from execution.core._calls.readings import CURRENT, Reading, Readings
+from execution.core._plans.projection import STATE_FIELD, active_projection
 from execution.core.request import Prepared
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 

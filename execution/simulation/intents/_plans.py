@@ -18,8 +18,8 @@ from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.catalog import Catalog, ToolServer
-from execution.core._groups import RESTORED, is_group, link_of, progress_of
-from execution.core._undo import undoes
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import RESTORED, is_group, link_of, progress_of
 from execution.core.command import Review, SagaState, parse_params
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State, Verdict

@@ -21,7 +21,7 @@ from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.api.compiler import compile_intent
 from execution.catalog import Catalog, CatalogEntry, Place
-from execution.core._attachments import unsealed_plan
+from execution.core._calls.attachments import unsealed_plan
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, CommandKind, Phase, ReviewKind, Verdict
 from execution.core.unit_of_work import CommitUnit

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import Final
 
 from execution.audit import Auditor, AuditReport, AuditScope, ReviewOpener
+from execution.core._decisions.duplicates import must_keep_own_object
 from execution.core.command import Command, SagaState
-from execution.core.duplicates import must_keep_own_object
 from execution.core.states import AttemptSettlement, ReviewKind, State, Verdict
 from execution.engine.observer import Observer
 from execution.engine.performer import Performer

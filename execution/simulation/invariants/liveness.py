@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from execution.core.apply import action_of
+from execution.core._decisions.apply import action_of
+from execution.core._decisions.outage import is_outage
+from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
 from execution.core.command import Attempt, Command, SagaState
-from execution.core.outage import is_outage
 from execution.core.states import (
     IN_DOUBT,
     AttemptCause,
@@ -19,7 +20,6 @@ from execution.core.states import (
     ReviewKind,
     State,
 )
-from execution.core.verdicts import FINDINGS, is_untried_compensation
 from execution.simulation.fleet import SimulatedDeployment
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.next_release import UNRESERVED

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, exists, func, select
 
-from execution.core._restored_steps import asks_whether_it_ran
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.tools import TOOL_ERROR
+from execution.core._decisions.restored_steps import asks_whether_it_ran
 from execution.core.command import Command
 from execution.core.states import ApprovalState, ReviewKind, State
 from execution.store import schema

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, case, func, select
 
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.states import State
 from execution.store import schema
 from execution.store._approvals.attention import HAS_TOOL_ERROR

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Row, Select, Text, bindparam, literal, null, select, update
 
+from execution.core._reviews.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.core.command import Review
-from execution.core.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.store import schema
 from execution.store._sql.rows import REVIEW
 from execution.store._sql.statements import insert_new

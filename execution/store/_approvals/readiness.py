@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, Select, select
 
-from execution.core._attachments import AttachmentKind
-from execution.core._groups import is_group, link_of
-from execution.core._readiness import Observation
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._plans.groups import is_group, link_of
+from execution.core._plans.readiness import Observation
 from execution.core.command import Command
 from execution.core.states import State
 from execution.store import schema

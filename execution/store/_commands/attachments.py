@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, bindparam, delete, select
 
-from execution.core._attachments import Attachment, AttachmentKind, sealed_digest, unseal_params
+from execution.core._calls.attachments import Attachment, AttachmentKind, sealed_digest, unseal_params
 from execution.core.events import canonical
 from execution.store import schema
 from execution.store._commands import artifacts

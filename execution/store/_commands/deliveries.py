@@ -11,7 +11,7 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from execution.core._attachments import Attachment, AttachmentKind
+from execution.core._calls.attachments import Attachment, AttachmentKind
 from execution.core.command import Command
 from execution.core.events import canonical
 from execution.store._commands import attachments

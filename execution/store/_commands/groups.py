@@ -9,8 +9,8 @@ from typing import Any
 
 from sqlalchemy import Connection, select
 
-from execution.core._attachments import SEALED, AttachmentKind, full_receipt
-from execution.core._groups import is_group, link_of, listed_calls, progress_of
+from execution.core._calls.attachments import SEALED, AttachmentKind, full_receipt
+from execution.core._plans.groups import is_group, link_of, listed_calls, progress_of
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind, State
 from execution.store import schema

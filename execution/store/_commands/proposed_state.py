@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from sqlalchemy import Connection
 
-from execution.core._attachments import AttachmentKind
-from execution.core._groups import link_of, progress_of
-from execution.core._readings import Readings, from_document
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._calls.readings import Readings, from_document
+from execution.core._plans.groups import link_of, progress_of
 from execution.store._commands import attachments, registry
 from execution.store._commands.groups import load_document
 from execution.store._commands.saved_values import SavedValues, load_saved_values

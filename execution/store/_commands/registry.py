@@ -23,7 +23,7 @@ from sqlalchemy import (
     true,
 )
 
-from execution.core._attachments import sealed_digest
+from execution.core._calls.attachments import sealed_digest
 from execution.core.command import Approval, Command, DueSaga, Review, SagaState
 from execution.core.identity import generation_suffix
 from execution.core.next_action import UNSTARTED

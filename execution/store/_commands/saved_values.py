@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, func, select
 
-from execution.core._attachments import AttachmentKind
+from execution.core._calls.attachments import AttachmentKind
 from execution.store import schema
 from execution.store._commands import artifacts, attachments, registry
 from execution.store._commands.registry import ROOTS, C

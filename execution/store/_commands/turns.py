@@ -16,8 +16,8 @@ from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, exists, func, literal_column, or_, select, tuple_
 
-from execution.core._objects import is_title_hash, objects_of, stored_objects
-from execution.core._order import WriteOrder, proposal_order
+from execution.core._calls.objects import is_title_hash, objects_of, stored_objects
+from execution.core._calls.order import WriteOrder, proposal_order
 from execution.core.command import Approval, Command, DueSaga
 from execution.core.events import FactType
 from execution.core.states import TERMINAL, ApprovalState, AttemptSettlement, Blocker, CommandKind, Phase, State

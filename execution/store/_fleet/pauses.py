@@ -7,7 +7,7 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, select, update
 
-from execution.core.outage import Pause
+from execution.core._decisions.outage import Pause
 from execution.store import schema
 from execution.store._sql.statements import CompiledQuery, insert_new
 

@@ -7,9 +7,9 @@ from typing import Final
 
 from sqlalchemy import ColumnElement, Connection, or_, select, true
 
-from execution.core._groups import GROUP, link_of
-from execution.core._objects import is_title_hash, objects_of, stored_objects
-from execution.core._readings import from_document, is_same_state
+from execution.core._calls.objects import is_title_hash, objects_of, stored_objects
+from execution.core._calls.readings import from_document, is_same_state
+from execution.core._plans.groups import GROUP, link_of
 from execution.core.command import Command
 from execution.core.states import TERMINAL, State
 from execution.store import schema

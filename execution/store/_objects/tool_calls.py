@@ -7,7 +7,7 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, exists, func, literal_column, or_, select, text
 
-from execution.core._groups import GROUP
+from execution.core._plans.groups import GROUP
 from execution.core.command import Command, parse_params
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, AttemptSettlement, State
 from execution.store import schema

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Select, bindparam, select
 
-from execution.core._undo import undo_object_id, undoes
+from execution.core._calls.undo import undo_object_id, undoes
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State

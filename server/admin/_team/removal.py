@@ -15,12 +15,12 @@ from capabilities.errors import KeyFileError
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
-from execution.core._groups import link_of
 from execution.core._person import person_of
+from execution.core._plans.groups import link_of
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.states import Phase
-from execution.core.verdicts import PERSON
 from execution.policy.approval_rules import RuleState, parse_rules
 from execution.policy.restrictions import ITSELF
 from execution.store._access import authority, people, refresh_tokens

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
-from execution.core.verdicts import PERSON
 from execution.policy.approvers import is_forbidden_self_approval, is_proposer
 from execution.store._approvals import loosening_log
 from server.admin._operator_config import edit_config

@@ -14,9 +14,9 @@ from pydantic import BaseModel, Field
 from execution.api._connector import Call, Preview, Read, Write
 from execution.api.model import Rejected
 from execution.api.user_code import call_user_code
-from execution.core._changes import Change, ChangeList
-from execution.core._groups import CALLS_MAX
-from execution.core._tools import PLAN_DRY_RUN, dry_run_name
+from execution.core._calls.changes import Change, ChangeList
+from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
+from execution.core._plans.groups import CALLS_MAX
 from execution.views._change_lists import count_changes
 from server.intents._connectors.arguments import ToolModel
 

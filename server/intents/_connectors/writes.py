@@ -26,8 +26,8 @@ from execution.api.compiler import compile_intent
 from execution.api.model import Check
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import CatalogEntry, Place, Plan, PreviousVersion, RepeatSupport, ServerTool
-from execution.core._attachments import opened_receipt
-from execution.core._tools import SETS_STATE
+from execution.core._calls.attachments import opened_receipt
+from execution.core._calls.tools import SETS_STATE
 from execution.core.command import StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt, Unprepared

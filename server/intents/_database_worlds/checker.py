@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from execution.core._attachments import unsealed_plan
-from execution.core._groups import is_group, link_of, progress_of
-from execution.core._undo import undoes
+from execution.core._calls.attachments import unsealed_plan
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import is_group, link_of, progress_of
 from execution.core.command import SagaState
 from execution.core.states import AttemptSettlement, State
 from execution.simulation.monitors.witness import Invariant

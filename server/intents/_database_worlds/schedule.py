@@ -20,8 +20,8 @@ from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.catalog import Catalog, CatalogEntry, Place, ToolServer
-from execution.core._groups import RESTORED, link_of, progress_of
-from execution.core._undo import undoes
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import RESTORED, link_of, progress_of
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, ReviewKind, Verdict
 from execution.core.unit_of_work import CommitUnit

@@ -13,8 +13,8 @@ from execution.api._watched_calls import saved_values
 from execution.api.calls import BoundIntent, Hooks
 from execution.api.model import Intent
 from execution.catalog import CatalogEntry, RepeatSupport
-from execution.core._objects import object_hash, title_hash
-from execution.core._readings import CURRENT, Readings, from_document, is_same_state
+from execution.core._calls.objects import object_hash, title_hash
+from execution.core._calls.readings import CURRENT, Readings, from_document, is_same_state
 from execution.core.command import StepContext
 from execution.core.outcomes import Absent, Present
 from execution.ports import Ports

@@ -22,7 +22,7 @@ from execution.api.model import Check, Context, Intent
 from execution.api.redaction import with_credential_masking
 from execution.api.user_code import UserCodeError
 from execution.catalog import Place, Plan, PreviousVersion, ServerTool, ToolServer
-from execution.core._order import WriteOrder
+from execution.core._calls.order import WriteOrder
 from execution.core.events import canonical
 from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from execution.api._compare import own_result
 from execution.api.model import Result
-from execution.core._check_fields import WARNING_FIELD
+from execution.core._calls.check_fields import WARNING_FIELD
 from server.intents.declared._planned_reads import present_name, with_other_object
 from server.intents.declared._watch import DeclaredWatch, object_name
 from server.intents.declared.expressions import Scope, condition_holds

@@ -10,8 +10,8 @@ from execution.api._compare import compare, describe_write, edit_digest, own_res
 from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._changes import ChangeList
-from execution.core._check_fields import (
+from execution.core._calls.changes import ChangeList
+from execution.core._calls.check_fields import (
     CHANGE_FIELD,
     DIFF_FIELD,
     FOLLOWS_FIELD,
@@ -20,8 +20,8 @@ from execution.core._check_fields import (
     STATE_FIELD,
     WARNING_FIELD,
 )
-from execution.core._projection import active_projection
-from execution.core._readings import CURRENT, Reading
+from execution.core._calls.readings import CURRENT, Reading
+from execution.core._plans.projection import active_projection
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import TITLE_FIELD, shorten_title

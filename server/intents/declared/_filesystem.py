@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from adapters.upstream.responses import CallResponse
-from execution.core._readings import MAYBE_NOT_TEXT, NOT_TEXT, Reading
+from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, Reading
 
 Probe = Callable[[str, str], Awaitable[CallResponse | None]]
 """Makes the probe of that name for a path. Returns None if there is no such probe, or its response is too large."""

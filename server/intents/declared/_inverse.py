@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._readings import CURRENT, Reading, Readings, is_same_state
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_state
 from execution.engine._rollback_promises import NOT_READ, Footprint
 from server.intents.declared._declared_changes import named_changes, value_change, watched_changes
 from server.intents.declared._watch import DeclaredWatch, missing_value

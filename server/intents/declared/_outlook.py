@@ -9,8 +9,8 @@ from execution.api._undo import outlook_of
 from execution.api._watch import for_journal
 from execution.api.redaction import secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._check_fields import OUTLOOK_FIELD, UNSEEN_FIELD, WARNING_FIELD
-from execution.core._readings import Readings
+from execution.core._calls.check_fields import OUTLOOK_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.readings import Readings
 from execution.core.events import canonical
 from server.intents.declared._inverse import DeclaredInverse
 from server.intents.declared.operations import DeclaredContext

@@ -5,10 +5,10 @@ from __future__ import annotations
 import posixpath
 import unicodedata
 
-from execution.core._planned_objects import PlannedObjects, Untouched
-from execution.core._projection import active_projection
-from execution.core._readings import Reading
-from execution.core._refusals import TWO_SPELLINGS
+from execution.core._calls.readings import Reading
+from execution.core._calls.refusals import TWO_SPELLINGS
+from execution.core._plans.planned_objects import PlannedObjects, Untouched
+from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.declared._watch import DeclaredWatch, object_name
 from server.intents.declared.expressions import Scope

@@ -9,7 +9,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from execution.api._excerpts import excerpt
-from execution.core._read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
+from execution.core._calls.read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
 
 _WRITE_ONLY: Final = re.compile(r"(?i)pass(word|phrase)|secret|token|credential|authorization|key$")
 """Many APIs accept such fields and never return them."""

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
 from execution.api.redaction import secrets_of
-from execution.core._read_back import DIFFERS, READ_BACK
-from execution.core._readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
+from execution.core._calls.read_back import DIFFERS, READ_BACK
+from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.declared._filesystem import FileInspector

@@ -11,10 +11,10 @@ from execution.api._write_guard import state_field
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._check_fields import WARNING_FIELD
-from execution.core._planned_objects import PlannedObjects
-from execution.core._projection import active_projection
-from execution.core._readings import Reading
+from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.readings import Reading
+from execution.core._plans.planned_objects import PlannedObjects
+from execution.core._plans.projection import active_projection
 from execution.views.titles import shorten_title
 from server.intents.declared._declared_changes import changes_field, moves_of, watched_changes
 from server.intents.declared._outlook import UNKNOWN_STATE, UNSEEN, outlook_field, outlook_fields

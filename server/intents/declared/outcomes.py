@@ -14,8 +14,8 @@ from adapters.upstream.responses import CallResponse as CallResponse
 from adapters.upstream.responses import parse_json as parse_json
 from execution.api.model import Result
 from execution.api.redaction import contains_secret, safe_fields
-from execution.core._media import ToolOutput
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.media import ToolOutput
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
 from server.intents.declared import _jobs
 from server.intents.declared._stored_values import dropped_by_response

@@ -17,7 +17,7 @@ from pydantic import (
     model_validator,
 )
 
-from execution.core._readings import CURRENT, Readings
+from execution.core._calls.readings import CURRENT, Readings
 from server.intents.declared.expressions import reads_any_name, root_names
 
 FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})

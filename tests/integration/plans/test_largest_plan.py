@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from execution.core._groups import CALLS_MAX
+from execution.core._plans.groups import CALLS_MAX
 from server.app import open_installation
 from server.cli.options import acting_operator
 from server.cli.renewal import TokenRenewal

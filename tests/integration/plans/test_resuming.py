@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from execution.admin import move
-from execution.core._groups import GROUP
+from execution.core._plans.groups import GROUP
 from execution.store._commands.registry import load_saga
 from server.machine import SystemClock
 from tests.integration.plans.conftest import Planner, items, planning

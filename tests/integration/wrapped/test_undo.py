@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from execution.core._undo import SAVED_MS
+from execution.core._calls.undo import SAVED_MS
 from server.jobs._saved_values import expire_saved_values
 from tests.integration.wrapped.profiled import FILES, approved, edit, move, plan, serving, undo, write
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._check_fields import DIFF_FIELD
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.check_fields import DIFF_FIELD
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
 from execution.views._change_lists import plan_sum, signed_changes

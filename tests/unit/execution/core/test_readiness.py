@@ -4,10 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._changes import Change, ChangeAction, ChangeList
-from execution.core._check_fields import CHANGES_FIELD, STARTUP_FIELD
-from execution.core._readiness import Observation, Readiness, ReadinessState, Startup, next_observation, wait_verdict
-from execution.core._undo_order import UNDO_FIRST, undo_order, undos_needed_first
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD, STARTUP_FIELD
+from execution.core._plans.readiness import (
+    Observation,
+    Readiness,
+    ReadinessState,
+    Startup,
+    next_observation,
+    wait_verdict,
+)
+from execution.core._plans.undo_order import UNDO_FIRST, undo_order, undos_needed_first
 
 
 @pytest.mark.parametrize(

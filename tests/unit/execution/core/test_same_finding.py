@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from execution.core._same_finding import covers_turn
+from execution.core._plans.same_finding import covers_turn
 from execution.core.outcomes import Receipt
 
 UNDOABLE = json.dumps({"kind": "undoable", "note": ""})

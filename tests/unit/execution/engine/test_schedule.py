@@ -2,11 +2,11 @@
 
 from typing import Any, Final
 
+from execution.core._decisions.progress import advance
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, SagaDefinition, StepDefinition
 from execution.core.next_action import DecisionContext, Execute, Next, Wait
 from execution.core.outcomes import Absent, LookupResult
-from execution.core.progress import advance
 from execution.core.request import Prepared
 from execution.core.states import Blocker, EffectClass, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork

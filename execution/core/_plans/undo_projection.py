@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from execution.core._projection import Projection, active_projection
-from execution.core._readings import Reading, Readings
+from execution.core._calls.readings import Reading, Readings
+from execution.core._plans.projection import Projection, active_projection
 
 System = tuple[str, str]
 """The name of an intent or wrapped server, and a place."""

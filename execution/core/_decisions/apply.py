@@ -6,15 +6,15 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
-from execution.core._attachments import AttachmentKind
+from execution.core._calls.attachments import AttachmentKind
+from execution.core._decisions.decide import StepDecision, StepState
+from execution.core._decisions.duplicates import is_duplicate_object
+from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
 from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
-from execution.core.decide import StepDecision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
-from execution.core.duplicates import is_duplicate_object
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_replace
 from execution.core.next_action import DecisionContext, open_review
-from execution.core.outage import attempts_lost_to_outage, outage_s
 from execution.core.outcomes import (
     PENDING,
     REPLACES_VERSION,

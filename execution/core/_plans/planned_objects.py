@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from execution.core._readings import Reading
+from execution.core._calls.readings import Reading
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Final
 
-from execution.core._tools import has_tool_error
+from execution.core._calls.tools import has_tool_error
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState
 

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from execution.core._decisions.duplicates import must_keep_own_object
 from execution.core.command import Attempt, Command, SagaState
-from execution.core.duplicates import must_keep_own_object
 from execution.core.next_action import DecisionContext, Next, Wait, Watch, earliest, open_review
 from execution.core.states import AttemptCause, AttemptSettlement, Blocker, EffectClass, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork

@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.core._attachments import SEALED
-from execution.core._tools import has_tool_error
+from execution.core._calls.attachments import SEALED
+from execution.core._calls.tools import has_tool_error
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt, receipt_json
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, SagaDefinition
 from execution.core.events import canonical

@@ -15,7 +15,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Any, Final
 
-from execution.core._tools import TOOL_ERROR
+from execution.core._calls.tools import TOOL_ERROR
 from execution.core.command import (
     Approval,
     Command,

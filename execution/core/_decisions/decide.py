@@ -14,11 +14,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, assert_never
 
-from execution.core._preview_limit import TOO_LARGE
+from execution.core._calls.preview_limit import TOO_LARGE
+from execution.core._decisions.duplicates import count_duplicates
+from execution.core._decisions.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.definition import OnRefused
-from execution.core.duplicates import count_duplicates
 from execution.core.frozen import fast_init
-from execution.core.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.outcomes import (
     BASE_CHANGED,
     PENDING,

@@ -11,10 +11,12 @@ from dataclasses import replace
 from typing import Any
 
 from execution.core import nested
-from execution.core.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
+from execution.core._decisions.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
+from execution.core._decisions.duplicates import removable_duplicates, removal_params
+from execution.core._decisions.recheck import recheck_finished_saga
+from execution.core._decisions.stale_gates import pivot_done
 from execution.core.command import Command, Review, fast_replace
 from execution.core.definition import Action, SagaDefinition, StepDefinition
-from execution.core.duplicates import removable_duplicates, removal_params
 from execution.core.events import FactType
 from execution.core.next_action import (
     UNSTARTED,
@@ -35,8 +37,6 @@ from execution.core.next_action import (
     wait_for_system,
 )
 from execution.core.quiescence import parse_terms
-from execution.core.recheck import recheck_finished_saga
-from execution.core.stale_gates import pivot_done
 from execution.core.states import (
     IN_DOUBT,
     Blocker,

@@ -11,11 +11,11 @@ from types import MappingProxyType
 from typing import Any, Final, assert_never
 
 from execution.core import nested
-from execution.core._groups import RESTORED
-from execution.core._readings import STATE_UNCLEAR
-from execution.core._restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._calls.readings import STATE_UNCLEAR
+from execution.core._decisions.duplicates import must_keep_own_object, removable_duplicates
+from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._plans.groups import RESTORED
 from execution.core.command import Command, Review, SagaState
-from execution.core.duplicates import must_keep_own_object, removable_duplicates
 from execution.core.next_action import steps_to_compensate
 from execution.core.states import (
     CommandKind,

@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core._groups import RESTORED
-from execution.core._readings import STATE_UNCLEAR
-from execution.core.apply import RULED_ABSENT, action_of
+from execution.core._calls.readings import STATE_UNCLEAR
+from execution.core._decisions.apply import RULED_ABSENT, action_of
+from execution.core._plans.groups import RESTORED
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.states import (

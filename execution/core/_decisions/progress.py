@@ -10,13 +10,21 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core import _groups, nested
-from execution.core._group_ending import end_group
-from execution.core._restored_steps import is_restored
-from execution.core._schedules import request_deadline_ms
-from execution.core.apply import gate_of, landed_receipt, throttle_name
+from execution.core import nested
+from execution.core._decisions.apply import gate_of, landed_receipt, throttle_name
+from execution.core._decisions.compensation import (
+    abandon_saga,
+    compensate_children,
+    next_compensation,
+    next_duplicate_removal,
+)
+from execution.core._decisions.group_ending import end_group
+from execution.core._decisions.recheck import recheck_finished_saga, recheck_waiting_saga
+from execution.core._decisions.restored_steps import is_restored
+from execution.core._decisions.schedules import request_deadline_ms
+from execution.core._decisions.stale_gates import is_overtaken, pivot_done, reconcile_pivot_first, skip_overtaken_gate
+from execution.core._plans import groups
 from execution.core.command import Command, SagaState
-from execution.core.compensation import abandon_saga, compensate_children, next_compensation, next_duplicate_removal
 from execution.core.definition import ApprovalGate, CheckGate, SagaDefinition, StepDefinition
 from execution.core.events import FactType
 from execution.core.next_action import (
@@ -41,8 +49,6 @@ from execution.core.next_action import (
     open_review,
     wait_for_system,
 )
-from execution.core.recheck import recheck_finished_saga, recheck_waiting_saga
-from execution.core.stale_gates import is_overtaken, pivot_done, reconcile_pivot_first, skip_overtaken_gate
 from execution.core.states import (
     IN_DOUBT,
     ApprovalState,
@@ -113,7 +119,7 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
         return next_compensation(draft, definition, at)
     if root.state is not State.RUNNING:
         return Wait(until_ms=None)
-    if _groups.is_group(root) and (move := _advance_group(draft, at)) is not None:
+    if groups.is_group(root) and (move := _advance_group(draft, at)) is not None:
         return move
     if root.ending is not None and root.phase is Phase.PRE_PIVOT:
         return abandon_saga(draft, definition, at)
@@ -125,11 +131,11 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
 
 def _advance_group(draft: UnitOfWork, at: DecisionContext) -> Next | None:
     """Hand a plan to its last gate once that runs. Return None while it proceeds or aborts like any other saga."""
-    gate, is_stopping = _groups.calls_gate(draft.saga), draft.root.ending is not None
-    if not _groups.progress_of(draft.saga).calls:
-        lost_calls = _groups.may_have_lost_calls(draft.saga)
+    gate, is_stopping = groups.calls_gate(draft.saga), draft.root.ending is not None
+    if not groups.progress_of(draft.saga).calls:
+        lost_calls = groups.may_have_lost_calls(draft.saga)
         if is_stopping and (lost_calls or gate.receipt):
-            end_group(draft, _groups.End.PARTLY_DONE if lost_calls else _groups.End.ROLLED_BACK, at)
+            end_group(draft, groups.End.PARTLY_DONE if lost_calls else groups.End.ROLLED_BACK, at)
             return Wait(until_ms=at.now_ms)
         if is_stopping:
             return None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core._groups import RESTORED, End, calls_gate, progress_of
-from execution.core.apply import _consume_approval, void_approvals
+from execution.core._decisions.apply import _consume_approval, void_approvals
+from execution.core._plans.groups import RESTORED, End, calls_gate, progress_of
 from execution.core.next_action import DecisionContext, clear_finished_blockers, close_reviews, open_review
 from execution.core.states import Blocker, Phase, ReviewKind, State
 from execution.core.transitions import Trigger

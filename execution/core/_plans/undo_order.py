@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from execution.core._changes import ChangeAction, ChangeList
-from execution.core._check_fields import CHANGES_FIELD
-from execution.core._readiness import startup_in
+from execution.core._calls.changes import ChangeAction, ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD
+from execution.core._plans.readiness import startup_in
 
 UNDO_FIRST: Final = "undo_first"
 """In a signed step, the positions of the earlier calls that are undone before it."""

@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from execution.core._check_fields import ADVISORY_FIELD as ADVISORY_FIELD
-from execution.core._check_fields import STATE_FIELD as STATE_FIELD
-from execution.core._planned_objects import PlannedObjects
-from execution.core._readings import Reading
+from execution.core._calls.check_fields import ADVISORY_FIELD as ADVISORY_FIELD
+from execution.core._calls.check_fields import STATE_FIELD as STATE_FIELD
+from execution.core._calls.readings import Reading
+from execution.core._plans.planned_objects import PlannedObjects
 
 _Scope = tuple[str, str]
 

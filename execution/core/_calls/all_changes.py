@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
-from execution.core._changes import Change, ChangeAction, ChangeValue
-from execution.core._check_fields import ALL_CHANGES_FIELD
+from execution.core._calls.changes import Change, ChangeAction, ChangeValue
+from execution.core._calls.check_fields import ALL_CHANGES_FIELD
 
 PACKED_BYTES_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = (1_000, 100, 10)

@@ -11,9 +11,9 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any, ClassVar, Final
 
-from execution.core._attachments import full_receipt
-from execution.core._check_fields import STARTUP_FIELD
-from execution.core._groups import listed_calls
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.check_fields import STARTUP_FIELD
+from execution.core._plans.groups import listed_calls
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.events import canonical
 from execution.core.states import CommandKind

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core._decisions.duplicates import count_duplicates, must_keep_own_object
 from execution.core.command import Command, Review, SagaState, parse_params
-from execution.core.duplicates import count_duplicates, must_keep_own_object
 from execution.core.events import canonical
 from execution.core.kinds import ARTICLE
 from execution.core.outcomes import Absent, Foreign, LookupResult, Present, Receipt

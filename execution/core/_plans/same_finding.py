@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from execution.core._check_fields import (
+from execution.core._calls.check_fields import (
     ADVISORY_FIELD,
     APPROVED_FIELD,
     CHANGE_FIELD,
@@ -20,7 +20,7 @@ from execution.core._check_fields import (
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
-from execution.core._readings import ABSENT
+from execution.core._calls.readings import ABSENT
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
 

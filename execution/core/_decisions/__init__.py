@@ -1,0 +1,1 @@
+"""Decides what a saga does next, and turns each result into changes of its state. Start at `progress`."""
