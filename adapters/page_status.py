@@ -15,7 +15,7 @@ from adapters.transport.http import MALFORMED, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import NoReply
 from execution.core.quiescence import Bounds
-from execution.sagas.publishing.purge_urls import url_origin
+from execution.sagas._purge_urls import url_origin
 
 REDIRECTS_MAX: Final = 5
 _REDIRECTS: Final = (301, 302, 303, 307, 308)

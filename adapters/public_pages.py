@@ -28,7 +28,7 @@ from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import NoReply, Reply, http_date
 from execution.core.outcomes import Absent, CannotTell, LookupResult, Present, Receipt
 from execution.core.quiescence import Bounds
-from execution.sagas.publishing.purge_urls import url_origin
+from execution.sagas._purge_urls import url_origin
 
 LOOKED_AT_MAX: Final = 5
 """URLs checked per purge, starting with the article's own."""

@@ -50,6 +50,13 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.engine.leased_saga:WorkerContext",
     ),
     "execution.engine.rulings": ("execution.core._calls.readings:STATE_UNCLEAR",),
+    "execution.sagas.publishing.plan": (
+        "dataclasses:dataclass",
+        "dataclasses:field",
+        "execution.sagas._publish_settings:REQUIRABLE",
+        "execution.sagas._purge_urls:BATCHES_MAX",
+        "execution.sagas._purge_urls:max_batch_count",
+    ),
     "execution.simulation.intents.schedule": ("execution.proposal:Proposer",),
     "execution.store._approvals.rule_usage": ("sqlalchemy:update",),
     "execution.store._batches.readers": (
@@ -100,10 +107,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.cli.approval_view": ("server.admin.approvals:ApprovalScreen",),
     "server.cli.status": ("server.admin._read_log:find_read",),
     "server.configuration.validation": (
-        "execution.sagas.publishing.purge_urls:BATCHES_MAX",
-        "execution.sagas.publishing.purge_urls:LIVE",
-        "execution.sagas.publishing.purge_urls:is_purge_entry",
-        "execution.sagas.publishing.purge_urls:max_batch_count",
+        "execution.sagas._purge_urls:BATCHES_MAX",
+        "execution.sagas._purge_urls:LIVE",
+        "execution.sagas._purge_urls:is_purge_entry",
+        "execution.sagas._purge_urls:max_batch_count",
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console.pages": (
@@ -189,8 +196,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "adapters.sql.publications:SqlPublications",
         "adapters.wordpress:WordPressSite",
         "execution.sagas.publishing.images:IMAGE_BYTES_MAX",
-        "execution.sagas.publishing.purge_urls:LIVE",
-        "execution.sagas.publishing.purge_urls:is_purge_entry",
+        "execution.sagas._purge_urls:LIVE",
+        "execution.sagas._purge_urls:is_purge_entry",
     ),
     "server.intents.registry": (
         "execution.sagas.provisioning.plan:ProvisionSettings",

@@ -20,7 +20,7 @@ from adapters.transport.responses import NoReply, Reply
 from execution.core.outcomes import CannotTell
 from execution.core.quiescence import Bounds
 from execution.ports.wordpress import PublicPage
-from execution.sagas.publishing.purge_urls import url_origin
+from execution.sagas._purge_urls import url_origin
 
 FETCH_S: Final = 5.0
 """Short enough that a slow page does not use up the deadline of the lookup that it is part of."""

@@ -4,10 +4,45 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import Final
 
-if TYPE_CHECKING:
-    from execution.sagas.publishing.plan import SiteRules
+from execution.policy.risk import NOTHING, RiskMinimum
+from execution.sagas._purge_urls import BATCHES_MAX, max_batch_count
+
+REQUIRABLE: Final = frozenset(
+    {"featured_image", "links_https", "meta_description", "sources", "structured_data", "title"}
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SiteRules:
+    """One site. system: where it is written to. url: an article's address with `{slug}` in it; empty: not known.
+    require: what its gate insists on. timezone: in which people there read times; empty: UTC alone is shown. purge:
+    what the cache in front of it is to forget, as `execution.sagas._purge_urls` reads it; empty: there is
+    none. keeps_description: it has a place for a meta description. least: what is asked of a publication there.
+    """
+
+    system: str = ""
+    url: str = ""
+    require: frozenset[str] = frozenset({"title"})
+    timezone: str = ""
+    purge: tuple[str, ...] = ()
+    purge_batch: int = 30
+    keeps_description: bool = False
+    least: RiskMinimum = NOTHING
+    verify_page: bool = True
+    create_tags: bool = True
+    keep_draft_edits: bool = False
+    post_types: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The custom post types that agents may write, with their REST bases."""
+    custom_fields: tuple[str, ...] = ()
+    image_hosts: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        if self.require - REQUIRABLE:
+            raise ValueError(f"a site cannot require {sorted(self.require - REQUIRABLE)}")
+        if max_batch_count(self.purge, self.purge_batch) > BATCHES_MAX:
+            raise ValueError(f"too many URLs to purge: they must fit in {BATCHES_MAX} requests")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -221,7 +221,7 @@ def _token_endpoint_problems(settings: Settings) -> Iterator[ConfigProblem]:
 
 def _purge_problems(section: CloudflareSection, where: str) -> Iterator[ConfigProblem]:
     """Reject purge settings that would otherwise fail only after publication."""
-    from execution.sagas.publishing.purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
+    from execution.sagas._purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
 
     for entry in section.purge:
         if not is_purge_entry(entry):

@@ -175,7 +175,7 @@ def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
 def build_page_checker(config: Config) -> PageStatusChecker:
     """Return a page checker for the configured sites. The caller closes it."""
     from adapters.page_status import PageStatusChecker
-    from execution.sagas.publishing.purge_urls import is_purge_entry
+    from execution.sagas._purge_urls import is_purge_entry
 
     urls = (url for site in config.settings.site.values() for url in (site.url, site.public_url))
     return PageStatusChecker((url for url in urls if is_purge_entry(url)), network=config.network())
@@ -257,7 +257,7 @@ def _cache_adapter(config: Config, name: str, section: CloudflareSection) -> Clo
     """Purges are verified only on hosts that the configuration names."""
     from adapters.cloudflare import CloudflareCache
     from adapters.public_pages import PublicPages
-    from execution.sagas.publishing.purge_urls import LIVE
+    from execution.sagas._purge_urls import LIVE
 
     site, token = config.settings.site[name], config.cloudflare_token(name).value
     known = (site.url, site.public_url, *(entry for entry in section.purge if not entry.startswith(LIVE)))

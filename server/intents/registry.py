@@ -16,15 +16,13 @@ from capabilities.details import GrantAction
 from execution.catalog import Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.policy.risk import RiskMinimum
-from execution.sagas._publish_settings import PublishSettings
+from execution.sagas._publish_settings import PublishSettings, SiteRules
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import RequirementsSection, SiteSection
 
 if TYPE_CHECKING:
     from execution.sagas.provisioning.plan import ProvisionSettings
-    from execution.sagas.publishing.plan import SiteRules
-
 MAIL_DOMAIN: Final = "remit.invalid"
 
 log = logging.getLogger("remit.server")
@@ -219,8 +217,6 @@ def provision_settings(config: Config) -> ProvisionSettings:
 
 
 def _site_rules(site: SiteSection, least: RiskMinimum) -> SiteRules:
-    from execution.sagas.publishing.plan import SiteRules
-
     wanted = frozenset(name for name in RequirementsSection.model_fields if getattr(site.require, name))
     cache = site.cloudflare
     return SiteRules(

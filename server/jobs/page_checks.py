@@ -21,8 +21,8 @@ from execution.core.identity import ARTICLE, workflow_id
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
 from execution.ports.monitoring import PageReport, ReceivesReports
+from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing.monitoring import article_check_key
-from execution.sagas.publishing.purge_urls import live_url
 from execution.store._objects import objects
 from execution.store.connection import Connection
 from execution.store.errors import StoreError

@@ -12,7 +12,8 @@ from pathlib import Path
 from execution.admission.intake import Intake
 from execution.catalog import Catalog
 from execution.proposal import IntakeRefused
-from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas._publish_settings import SiteRules
+from execution.sagas.publishing.plan import PublishSettings
 from execution.sagas.publishing.saga import publish_intent
 from execution.store.opening import open_store
 from tests.integration.world import PROPOSER, SETTINGS, CountedIds, MovableClock, proposal

@@ -16,8 +16,8 @@ from execution.core.states import ApprovalState
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.policy.risk import RiskMinimum
 from execution.proposal import IntakeRefused
+from execution.sagas._publish_settings import SiteRules
 from execution.sagas.publishing import saga as publish_article
-from execution.sagas.publishing.plan import SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
 from execution.store import incarnation
 from execution.store._access import authority

@@ -12,7 +12,7 @@ import pytest
 
 from execution.core.states import Verdict
 from execution.proposal import IntakeRefused, Proposal
-from execution.sagas.publishing.plan import SiteRules
+from execution.sagas._publish_settings import SiteRules
 from tests.integration.passage import PUBLISH
 from tests.integration.world import PROPOSER, SETTINGS, World, proposal, world_at
 

@@ -45,11 +45,12 @@ from execution.engine.worker import Worker
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Ports
 from execution.proposal import AcceptedProposal, CommandView, Proposal, Proposer
+from execution.sagas._publish_settings import SiteRules
 from execution.sagas.provisioning import saga as provision_service
 from execution.sagas.provisioning.plan import SERVICE, ProvisionSettings, ServiceRules
 from execution.sagas.publishing import saga as publish_article
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX
-from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas.publishing.plan import PublishSettings
 from execution.sagas.withdrawal import saga as withdraw_article
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.settings import EngineSettings

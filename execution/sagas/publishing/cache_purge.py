@@ -15,9 +15,9 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import ResendPolicy
 from execution.ports import PageCache, Ports
+from execution.sagas._purge_urls import BATCHES_MAX, fill_url_templates, live_url, urls_in_batch
 from execution.sagas.publishing._finishing_steps import finishing_step
 from execution.sagas.publishing.params import PublishParams
-from execution.sagas.publishing.purge_urls import BATCHES_MAX, fill_url_templates, live_url, urls_in_batch
 from execution.sagas.publishing.wordpress import PUBLISH, publication_receipt
 
 SYSTEM: Final = "cloudflare"

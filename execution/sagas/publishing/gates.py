@@ -14,6 +14,7 @@ from execution.core.definition import ApprovalGate, CheckFinding, CheckGate
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
 from execution.ports.wordpress import Rendering
+from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._consequences import consequences_of_write
 from execution.sagas.publishing._edit_checks import check_base, findings_caused_by_edit
 from execution.sagas.publishing._field_gate import check_draft_language, shown_settings
@@ -35,7 +36,6 @@ from execution.sagas.publishing.params import (
     resolved_site_fields,
     status_of,
 )
-from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.target import rebased_version, resolved_params
 from execution.sagas.publishing.verification import rendering_changes, unstored_markup
 from execution.sagas.publishing.wordpress import (

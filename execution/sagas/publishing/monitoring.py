@@ -11,9 +11,9 @@ from execution.core.outcomes import LookupResult, require_value
 from execution.core.request import Prepared
 from execution.ports import Monitoring, MonitoringCheck, Ports
 from execution.ports.monitoring import SHARED
+from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._finishing_steps import finishing_step, keyed_write
 from execution.sagas.publishing.params import PublishParams
-from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.wordpress import PUBLISH, publication_receipt
 
 SYSTEM: Final = "monitoring"

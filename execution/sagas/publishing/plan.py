@@ -11,7 +11,7 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
@@ -24,6 +24,8 @@ from execution.core.events import canonical
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas._publish_settings import PublishSettings as PublishSettings
+from execution.sagas._publish_settings import SiteRules as SiteRules
+from execution.sagas._purge_urls import planned_purge_entries
 from execution.sagas.publishing._data_urls import extract_images
 from execution.sagas.publishing._edit_plan import CHANGES, plan_edit
 from execution.sagas.publishing._edit_undo import plan_undo
@@ -34,7 +36,6 @@ from execution.sagas.publishing._site_links import site_links
 from execution.sagas.publishing.content import FORMATS, ContentRefused, RenderedContent, render, with_structured_data
 from execution.sagas.publishing.images import image_type
 from execution.sagas.publishing.params import PublishMode, PublishParams, artifact_ref
-from execution.sagas.publishing.purge_urls import BATCHES_MAX, max_batch_count, planned_purge_entries
 from execution.sagas.publishing.slugs import is_slug, slugify
 from execution.text._article_advice import NOT_A_DRAFT
 from execution.text.invisible_chars import suspicious_characters
@@ -57,40 +58,6 @@ WEBHOOKS_MAX: Final = 1
 POST_TYPES: Final = ("post", "page")
 _EXISTING_SLUG: Final = re.compile(r"(?!remit-[a-z2-7]{16})(?:[a-z0-9_-]|[^\x00-\xa0]){1,200}")
 """Any slug that WordPress may have given a post, percent-decoded, except the marker of a staged draft."""
-REQUIRABLE: Final = frozenset(
-    {"featured_image", "links_https", "meta_description", "sources", "structured_data", "title"}
-)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SiteRules:
-    """One site. system: where it is written to. url: an article's address with `{slug}` in it; empty: not known.
-    require: what its gate insists on. timezone: in which people there read times; empty: UTC alone is shown. purge:
-    what the cache in front of it is to forget, as `execution.sagas.publishing.purge_urls` reads it; empty: there is
-    none. keeps_description: it has a place for a meta description. least: what is asked of a publication there.
-    """
-
-    system: str = ""
-    url: str = ""
-    require: frozenset[str] = frozenset({"title"})
-    timezone: str = ""
-    purge: tuple[str, ...] = ()
-    purge_batch: int = 30
-    keeps_description: bool = False
-    least: RiskMinimum = NOTHING
-    verify_page: bool = True
-    create_tags: bool = True
-    keep_draft_edits: bool = False
-    post_types: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """The custom post types that agents may write, with their REST bases."""
-    custom_fields: tuple[str, ...] = ()
-    image_hosts: tuple[str, ...] = ()
-
-    def __post_init__(self) -> None:
-        if self.require - REQUIRABLE:
-            raise ValueError(f"a site cannot require {sorted(self.require - REQUIRABLE)}")
-        if max_batch_count(self.purge, self.purge_batch) > BATCHES_MAX:
-            raise ValueError(f"too many URLs to purge: they must fit in {BATCHES_MAX} requests")
 
 
 def publishing_policy_hash(settings: PublishSettings, params: Mapping[str, Any]) -> str:

@@ -26,6 +26,7 @@ from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, 
 from execution.ports import Article, Ports, WordPress
 from execution.ports._post_fields import SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.ports.wordpress import PublicPage, Rendering
+from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing.content import plain_text
 from execution.sagas.publishing.params import (
     DRAFT,
@@ -35,7 +36,6 @@ from execution.sagas.publishing.params import (
     base_content,
     resolved_site_fields,
 )
-from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.target import PUBLISH, site_of
 from execution.text._markup_loss import lost_markup
 from execution.text.comparison import compare_rendering, leftover_passages, same_text, shows_text

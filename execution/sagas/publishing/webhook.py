@@ -7,9 +7,9 @@ from typing import Final
 from execution.core.command import StepContext
 from execution.core.definition import StepDefinition
 from execution.ports import Ports, WebhookEvent
+from execution.sagas._purge_urls import live_url
 from execution.sagas.notifications import event_id, modified_time, webhook_step
 from execution.sagas.publishing._draft_revision import approved_params
-from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.wordpress import publication_receipt
 
 SEND: Final = "SEND_WEBHOOK"

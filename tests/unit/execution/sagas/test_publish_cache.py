@@ -9,9 +9,8 @@ from execution.core.definition import StepDefinition
 from execution.core.outcomes import Absent, Present, Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
-from execution.sagas.publishing.cache_purge import PURGE_STEPS
-from execution.sagas.publishing.plan import SiteRules
-from execution.sagas.publishing.purge_urls import (
+from execution.sagas._publish_settings import SiteRules
+from execution.sagas._purge_urls import (
     BATCHES_MAX,
     fill_url_templates,
     is_purge_entry,
@@ -19,6 +18,7 @@ from execution.sagas.publishing.purge_urls import (
     max_batch_count,
     planned_purge_entries,
 )
+from execution.sagas.publishing.cache_purge import PURGE_STEPS
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from execution.sagas.publishing.wordpress import PUBLISH
 from tests.unit.execution.sagas.world import LIVE, PUBLISHED, SETTINGS, World
