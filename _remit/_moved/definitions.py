@@ -644,9 +644,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "subject": "approval_subject",
         "told": "prepare_welcome_mail",
     },
-    "execution.sagas.publishing.cache_purge": {"addresses": "urls_to_purge"},
-    "execution.sagas.publishing.checks": {"addresses": "external_urls", "findings": "article_findings"},
-    "execution.sagas.publishing.content": {
+    "execution.sagas.publishing._content.content": {
         "Notice": "execution.text.notices:ContentNotice",
         "Reading": "ParsedContent",
         "Rendered": "RenderedContent",
@@ -656,45 +654,47 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "raw_html": "remit._compat.publishing:raw_html",
         "read": "parse_content",
     },
-    "execution.sagas.publishing.deleted_posts": {
-        "nowhere": "found_no_trace",
-        "once_told": "accept_missing_with_receipt",
-    },
-    "execution.sagas.publishing.gates": {
+    "execution.sagas.publishing._content.images": {"is_whole": "is_complete_image"},
+    "execution.sagas.publishing._gates.checks": {"addresses": "external_urls", "findings": "article_findings"},
+    "execution.sagas.publishing._gates.gates": {
         "planned": "subject_from_plan",
         "subject": "approval_subject",
         "validate": "validate_article",
     },
-    "execution.sagas.publishing.git_archive": {
+    "execution.sagas.publishing._planning.plan": {
+        "least": "risk_minimum",
+        "plan": "plan_publication",
+        "policy": "publishing_policy_hash",
+    },
+    "execution.sagas.publishing._site.deleted_posts": {
+        "nowhere": "found_no_trace",
+        "once_told": "accept_missing_with_receipt",
+    },
+    "execution.sagas.publishing._site.target": {"resolved": "resolved_params"},
+    "execution.sagas.publishing._steps.cache_purge": {"addresses": "urls_to_purge"},
+    "execution.sagas.publishing._steps.git_archive": {
         "branch_of": "branch_name",
         "place_of": "version_path",
         "request_of": "build_pull_request",
         "version_of": "content_version",
     },
-    "execution.sagas.publishing.images": {"is_whole": "is_complete_image"},
-    "execution.sagas.publishing.mail": {"message_of": "publication_mail"},
-    "execution.sagas.publishing.monitoring": {"check_of": "monitoring_check"},
-    "execution.sagas.publishing.params": {
-        "Mode": "PublishMode",
-        "resource": "article_resource",
-        "site_fields": "resolved_site_fields",
-    },
-    "execution.sagas.publishing.plan": {
-        "least": "risk_minimum",
-        "plan": "plan_publication",
-        "policy": "publishing_policy_hash",
-    },
-    "execution.sagas.publishing.records": {"row_of": "publication_record", "table_of": "publications_table"},
-    "execution.sagas.publishing.saga": {"intent": "publish_intent"},
-    "execution.sagas.publishing.target": {"resolved": "resolved_params"},
-    "execution.sagas.publishing.webhook": {"event_of": "publication_event"},
-    "execution.sagas.publishing.wordpress": {
+    "execution.sagas.publishing._steps.mail": {"message_of": "publication_mail"},
+    "execution.sagas.publishing._steps.monitoring": {"check_of": "monitoring_check"},
+    "execution.sagas.publishing._steps.records": {"row_of": "publication_record", "table_of": "publications_table"},
+    "execution.sagas.publishing._steps.webhook": {"event_of": "publication_event"},
+    "execution.sagas.publishing._steps.wordpress": {
         "Target": "TargetPost",
         "draft_of": "draft_receipt",
         "look_at_draft": "look_up_draft",
         "publication_of": "publication_receipt",
         "target_of": "target_post",
     },
+    "execution.sagas.publishing.params": {
+        "Mode": "PublishMode",
+        "resource": "article_resource",
+        "site_fields": "resolved_site_fields",
+    },
+    "execution.sagas.publishing.saga": {"intent": "publish_intent"},
     "execution.sagas.withdrawal.correction": {"correction_of": "correction_mail", "event_of": "withdrawal_event"},
     "execution.sagas.withdrawal.params": {"plan": "plan_withdrawal"},
     "execution.sagas.withdrawal.saga": {

@@ -13,7 +13,7 @@ from execution.catalog import Catalog
 from execution.core.retry import RetryPolicy
 from execution.core.windows import FreezeWindow, FreezeWindows, OneOffPeriod
 from execution.sagas._publish_settings import SiteRules
-from execution.sagas.publishing.plan import PublishSettings
+from execution.sagas.publishing._planning.plan import PublishSettings
 from execution.sagas.publishing.saga import publish_intent
 from execution.sagas.withdrawal import saga
 from execution.settings import EngineSettings, TenantQuotas

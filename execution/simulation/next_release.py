@@ -16,14 +16,14 @@ from execution.core.outcomes import FailureClass, LookupResult, Unprepared
 from execution.core.request import Prepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
-from execution.sagas.publishing.params import article_resource, step_marker
-from execution.sagas.publishing.records import (
+from execution.sagas.publishing._steps.records import (
     BY_ROW,
     STAGE_PUBLICATION_RECORD,
     SYSTEM,
     publication_record,
     publications_table,
 )
+from execution.sagas.publishing.params import article_resource, step_marker
 
 RESERVE: Final = "RESERVE_ADDRESS"
 UNRESERVED: Final = "address_not_reserved"

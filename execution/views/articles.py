@@ -226,7 +226,7 @@ def ending_findings(conn: Connection, saga: SagaState) -> Findings:
 
 def _slug_advice(conn: Connection, saga: SagaState, finding: Mapping[str, str]) -> Mapping[str, str]:
     """Do not suggest a take-over that admission would refuse."""
-    from execution.sagas.publishing.take_over import check_take_over
+    from execution.sagas.publishing._site.take_over import check_take_over
 
     plan = _frozen_plan(saga)
     try:

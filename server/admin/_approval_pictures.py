@@ -25,7 +25,7 @@ def shown_pictures(subject: Mapping[str, Any], proposed: str, live: str) -> tupl
 
     Subjects of saga versions 1 and 2 list none, and refer to stored files only.
     """
-    from execution.sagas.publishing._picture_markup import image_sources
+    from execution.sagas.publishing._content.picture_markup import image_sources
 
     found = [ShownPicture(**fields) for fields in subject.get("pictures", ())]
     # An editor may have replaced the featured image of the waiting draft.

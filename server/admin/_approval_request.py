@@ -27,7 +27,7 @@ from server.admin.html_text import readable_lines
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
-    from execution.sagas.publishing.inline_images import InlineImage
+    from execution.sagas.publishing._content.inline_images import InlineImage
 
 _SIDES: Final = ("live", "proposed")
 _NO_CATEGORY: Final = ["Uncategorized"]
@@ -367,7 +367,7 @@ class ApprovalScreen(RequestScreen):
 
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""
-        from execution.sagas.publishing.inline_images import inline_images
+        from execution.sagas.publishing._content.inline_images import inline_images
 
         return inline_images(self.proposed)
 

@@ -48,7 +48,7 @@ def with_revision(subject: dict[str, Any]) -> dict[str, Any]:
     """Return an article's subject with an editor's changes to its draft. Any other subject is returned as it is."""
     if "arguments" in subject:
         return subject
-    from execution.sagas.publishing._draft_revision import revised_subject
+    from execution.sagas.publishing._steps.draft_revision import revised_subject
 
     return revised_subject(subject)
 

@@ -32,7 +32,7 @@ def describe_edit(conn: Connection, root: Command, capability: Capability) -> di
     frozen, claims = parse_params(root.params)["plan"], capability.claims
     if not frozen.get("edit") or root.principal != claims.sub or not may_see_command(capability, root):
         return None
-    from execution.sagas.publishing._edit_summary import changed_passages, changed_values, read_of
+    from execution.sagas.publishing._planning.edit_summary import changed_passages, changed_values, read_of
     from execution.sagas.publishing.params import PublishParams
 
     stored = (artifacts.get(conn, each) for each in (frozen["edit"]["read_sha256"], frozen["content_sha256"]))

@@ -20,7 +20,7 @@ _READ_FIRST: Final = (
 
 def with_edit(proposal: Proposal, arguments: ProposePublish) -> Proposal:
     """Make an edit's text changes its content, so that the size limit and erasure cover them. Raises GatewayRefused."""
-    from execution.sagas.publishing._edit_plan import CHANGES
+    from execution.sagas.publishing._planning.edit_plan import CHANGES
 
     values = dict(proposal.arguments)
     changes = {name: value for name in _TEXT_CHANGES if (value := values.pop(name, None))}

@@ -11,7 +11,7 @@ from server.agent_api.errors import GatewayRefused, intake_refusal
 
 def with_featured_image(proposal: Proposal) -> Proposal:
     """Write an ID as `media:ID`, and move the file of a `data:` URL to `files`. Raises GatewayRefused."""
-    from execution.sagas.publishing._data_urls import artifact_reference, decode_data_url
+    from execution.sagas.publishing._content.data_urls import artifact_reference, decode_data_url
 
     source, files = str(proposal.arguments.get("featured_image", "")).strip(), {}
     if not source:

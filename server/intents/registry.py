@@ -91,7 +91,7 @@ def _built_in_intents(config: Config) -> list[_BuiltIn]:
 
 
 def _load_publishing(config: Config) -> CatalogEntry:
-    from execution.sagas.publishing._site_reads import site_reads
+    from execution.sagas.publishing._site.reads import site_reads
     from execution.sagas.publishing.saga import publish_intent
 
     settings = publish_settings(config)

@@ -22,7 +22,7 @@ from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
 from execution.ports.monitoring import PageReport, ReceivesReports
 from execution.sagas._purge_urls import live_url
-from execution.sagas.publishing.monitoring import article_check_key
+from execution.sagas.publishing._steps.monitoring import article_check_key
 from execution.store._objects import objects
 from execution.store.connection import Connection
 from execution.store.errors import StoreError

@@ -18,7 +18,7 @@ from adapters.sandbox.running import Sandbox
 from execution.api._undo_guard import _was_replaced
 from execution.core._plans.undo_projection import UndoProjection
 from execution.core.identity import generation_suffix
-from execution.sagas.publishing.take_over import check_take_over
+from execution.sagas.publishing._site.take_over import check_take_over
 from execution.store import schema
 from execution.store._approvals import rule_totals
 from execution.store._commands import registry

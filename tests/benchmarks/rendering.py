@@ -8,7 +8,7 @@ import tracemalloc
 from functools import partial
 from unittest.mock import patch
 
-from execution.sagas.publishing.content import render
+from execution.sagas.publishing._content.content import render
 from execution.text.comparison import compare_rendering
 from tests.articles import EVERYTHING
 

@@ -19,7 +19,7 @@ from execution.core.outcomes import (
     Unprepared,
 )
 from execution.ports import Article
-from execution.sagas.publishing.content import with_structured_data
+from execution.sagas.publishing._content.content import with_structured_data
 from tests.conformance.beds import Bed, carry_out, fresh_article, fresh_marker, real_bed
 from tests.services import WordPress
 

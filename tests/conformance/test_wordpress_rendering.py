@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from execution.sagas.publishing.content import render, with_structured_data
-from execution.sagas.publishing.inline_images import UploadedImage, with_uploaded_images
+from execution.sagas.publishing._content.content import render, with_structured_data
+from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
 from execution.text.comparison import compare_rendering, same_text
 from execution.text.escaping import escape_text
 from tests.articles import EVERYTHING, RandomArticle, Shown

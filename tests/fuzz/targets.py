@@ -23,7 +23,7 @@ from capabilities.jwks import parse_key_set
 from capabilities.note import decode_note_key, generate_note_key, open_note, sign_note
 from capabilities.token import LIFETIME_S_MAX, Capability
 from execution.integrity.inclusion import ProofRefused, verify_proof
-from execution.sagas.publishing.content import ContentRefused, inert_preview_html, parse_content, render
+from execution.sagas.publishing._content.content import ContentRefused, inert_preview_html, parse_content, render
 from execution.text.timestamps import InvalidTimestamp, parse_instant
 from server.agent_api.errors import GatewayRefused
 from server.transport.mcp_server import parse_message

@@ -13,7 +13,7 @@ from execution.admission.intake import Intake
 from execution.catalog import Catalog
 from execution.proposal import IntakeRefused
 from execution.sagas._publish_settings import SiteRules
-from execution.sagas.publishing.plan import PublishSettings
+from execution.sagas.publishing._planning.plan import PublishSettings
 from execution.sagas.publishing.saga import publish_intent
 from execution.store.opening import open_store
 from tests.integration.world import PROPOSER, SETTINGS, CountedIds, MovableClock, proposal

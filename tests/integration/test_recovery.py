@@ -18,8 +18,8 @@ from execution.core.states import CommandKind, State, Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
-from execution.sagas.publishing.gates import APPROVAL
-from execution.sagas.publishing.mail import NOTIFY
+from execution.sagas.publishing._gates.gates import APPROVAL
+from execution.sagas.publishing._steps.mail import NOTIFY
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V4
 from execution.store._access import authority
 from execution.views.summary import CANCELLED, NOT_RUN

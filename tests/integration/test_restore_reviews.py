@@ -8,8 +8,8 @@ from execution.core._decisions.outage import Pause
 from execution.core.states import Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
-from execution.sagas.publishing.mail import NOTIFY
-from execution.sagas.publishing.wordpress import PUBLISH
+from execution.sagas.publishing._steps.mail import NOTIFY
+from execution.sagas.publishing._steps.wordpress import PUBLISH
 from remit.testing import Harness
 from tests.integration.test_recovery import answer, backed_up, looked
 from tests.integration.world import CountedIds, proposal, world_at

@@ -49,8 +49,8 @@ from execution.sagas._publish_settings import SiteRules
 from execution.sagas.provisioning import saga as provision_service
 from execution.sagas.provisioning.plan import SERVICE, ProvisionSettings, ServiceRules
 from execution.sagas.publishing import saga as publish_article
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX
-from execution.sagas.publishing.plan import PublishSettings
+from execution.sagas.publishing._content.images import IMAGE_BYTES_MAX
+from execution.sagas.publishing._planning.plan import PublishSettings
 from execution.sagas.withdrawal import saga as withdraw_article
 from execution.sagas.withdrawal.saga import withdrawal_proposal
 from execution.settings import EngineSettings

@@ -3,7 +3,7 @@
 import random
 import re
 
-from execution.sagas.publishing.content import ContentRefused, render
+from execution.sagas.publishing._content.content import ContentRefused, render
 from execution.text.comparison import compare_rendering
 from tests.articles import EVERYTHING, RandomArticle, Shown
 

@@ -8,7 +8,7 @@ from execution.catalog import PreviousVersion
 from execution.ports._live_post import LivePost
 from execution.proposal import Proposal
 from execution.sagas._publish_settings import SiteRules
-from execution.sagas.publishing.plan import PublishSettings, plan_publication
+from execution.sagas.publishing._planning.plan import PublishSettings, plan_publication
 from server.console.app import console_app
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import approve

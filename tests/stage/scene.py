@@ -24,7 +24,7 @@ from execution.engine.performer import Performer
 from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposal, Proposer
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+from execution.sagas.publishing._content.images import IMAGE_BYTES_MAX
 from execution.settings import EngineSettings
 from execution.store._commands import artifacts, journal
 from execution.views.status import build_status

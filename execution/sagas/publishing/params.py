@@ -21,9 +21,9 @@ from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
 from execution.ports._post_fields import VISIBILITY
 from execution.sagas.frozen_params import frozen_fields, frozen_json, params_digest
-from execution.sagas.publishing._picture_markup import with_pictures
-from execution.sagas.publishing._pictures import featured_item
-from execution.sagas.publishing.inline_images import UploadedImage, with_uploaded_images
+from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
+from execution.sagas.publishing._content.picture_markup import with_pictures
+from execution.sagas.publishing._content.pictures import featured_item
 from execution.text.escaping import escape_text
 
 REF: Final = "artifact://sha256/"

@@ -22,28 +22,37 @@ from execution.core.definition import SagaDefinition
 from execution.core.outcomes import BASE_CHANGED
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
-from execution.sagas.publishing._draft_revision import draft_revision
-from execution.sagas.publishing._edit_calls import EDITS_IN_GROUPS
-from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED, NOTHING_TO_CHANGE
-from execution.sagas.publishing._edit_steps import for_version_4
-from execution.sagas.publishing._edit_undo import EditUndo
-from execution.sagas.publishing._field_gate import CHECK_POST_FIELDS, FIELD_REFUSED
-from execution.sagas.publishing._picture_gates import PICTURE_GATES
-from execution.sagas.publishing._site_links import CHECK_SITE_LINKS
-from execution.sagas.publishing.cache_purge import PURGE_STEPS
-from execution.sagas.publishing.featured_image import UPLOAD_FEATURED_IMAGE
-from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
-from execution.sagas.publishing.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
-from execution.sagas.publishing.image_uploads import INLINE_IMAGE_STEPS
-from execution.sagas.publishing.mail import SEND_NOTIFICATION
-from execution.sagas.publishing.monitoring import REGISTER_MONITORING
-from execution.sagas.publishing.plan import PublishSettings, plan_publication, publishing_policy_hash, risk_minimum
-from execution.sagas.publishing.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
-from execution.sagas.publishing.take_over import check_take_over
-from execution.sagas.publishing.target import FIND_EXISTING_POST
-from execution.sagas.publishing.terms import CHECK_TERMS, TAG_STEPS
-from execution.sagas.publishing.webhook import SEND_WEBHOOK
-from execution.sagas.publishing.wordpress import CREATE_WORDPRESS_DRAFT, PUBLISH_WORDPRESS_POST, TRASH_STAGED_DRAFT
+from execution.sagas.publishing._edits.calls import EDITS_IN_GROUPS
+from execution.sagas.publishing._edits.steps import for_version_4
+from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, NOTHING_TO_CHANGE
+from execution.sagas.publishing._gates.fields import CHECK_POST_FIELDS, FIELD_REFUSED
+from execution.sagas.publishing._gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
+from execution.sagas.publishing._gates.pictures import PICTURE_GATES
+from execution.sagas.publishing._planning.edit_undo import EditUndo
+from execution.sagas.publishing._planning.plan import (
+    PublishSettings,
+    plan_publication,
+    publishing_policy_hash,
+    risk_minimum,
+)
+from execution.sagas.publishing._site.links import CHECK_SITE_LINKS
+from execution.sagas.publishing._site.take_over import check_take_over
+from execution.sagas.publishing._site.target import FIND_EXISTING_POST
+from execution.sagas.publishing._steps.cache_purge import PURGE_STEPS
+from execution.sagas.publishing._steps.draft_revision import draft_revision
+from execution.sagas.publishing._steps.featured_image import UPLOAD_FEATURED_IMAGE
+from execution.sagas.publishing._steps.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
+from execution.sagas.publishing._steps.image_uploads import INLINE_IMAGE_STEPS
+from execution.sagas.publishing._steps.mail import SEND_NOTIFICATION
+from execution.sagas.publishing._steps.monitoring import REGISTER_MONITORING
+from execution.sagas.publishing._steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
+from execution.sagas.publishing._steps.terms import CHECK_TERMS, TAG_STEPS
+from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK
+from execution.sagas.publishing._steps.wordpress import (
+    CREATE_WORDPRESS_DRAFT,
+    PUBLISH_WORDPRESS_POST,
+    TRASH_STAGED_DRAFT,
+)
 
 SEO_ARTICLE_PUBLISH_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
     name="SEO_ARTICLE_PUBLISH",

@@ -19,12 +19,12 @@ from execution.ports._site_parts import part_kind
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas._purge_urls import fill_url_templates, live_url
 from execution.sagas.frozen_params import frozen_fields, frozen_json, params_digest
-from execution.sagas.publishing.mail import NOTIFY
-from execution.sagas.publishing.monitoring import REGISTER
+from execution.sagas.publishing._planning.plan import POST_TYPES, PublishSettings
+from execution.sagas.publishing._steps.mail import NOTIFY
+from execution.sagas.publishing._steps.monitoring import REGISTER
+from execution.sagas.publishing._steps.records import RECORD
+from execution.sagas.publishing._steps.webhook import SEND
 from execution.sagas.publishing.params import PublishParams, article_resource
-from execution.sagas.publishing.plan import POST_TYPES, PublishSettings
-from execution.sagas.publishing.records import RECORD
-from execution.sagas.publishing.webhook import SEND
 
 REASON_CHARS_MAX: Final = 500
 _AGENT_REASON: Final = "proposed by an agent"

@@ -22,10 +22,10 @@ from execution.policy.risk import NOTHING
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.sagas.follow_ups import FINISH_BY_HAND
-from execution.sagas.publishing._consequences import consequences_of_unpublishing, losses_on_save
-from execution.sagas.publishing.plan import PublishSettings, publishing_policy_hash, risk_minimum
-from execution.sagas.publishing.take_over import check_take_over
-from execution.sagas.publishing.wordpress import site_of
+from execution.sagas.publishing._planning.plan import PublishSettings, publishing_policy_hash, risk_minimum
+from execution.sagas.publishing._site.consequences import consequences_of_unpublishing, losses_on_save
+from execution.sagas.publishing._site.take_over import check_take_over
+from execution.sagas.publishing._steps.wordpress import site_of
 from execution.sagas.withdrawal.correction import SEND_CORRECTION, SEND_CORRECTION_WEBHOOK
 from execution.sagas.withdrawal.params import WithdrawParams, plan_withdrawal
 from execution.sagas.withdrawal.steps import (

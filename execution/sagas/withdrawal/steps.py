@@ -19,15 +19,15 @@ from execution.core.request import Prepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Incident, MonitoringCheck, Ports
 from execution.sagas._purge_urls import BATCHES_MAX, urls_in_batch
-from execution.sagas.publishing._finishing_steps import finishing_step, keyed_write
-from execution.sagas.publishing.cache_purge import purge_step
-from execution.sagas.publishing.monitoring import BY_KEY, check_key, monitoring_of, uses_shared_check
-from execution.sagas.publishing.monitoring import SYSTEM as MONITORING
+from execution.sagas.publishing._steps.cache_purge import purge_step
+from execution.sagas.publishing._steps.finishing import finishing_step, keyed_write
+from execution.sagas.publishing._steps.monitoring import BY_KEY, check_key, monitoring_of, uses_shared_check
+from execution.sagas.publishing._steps.monitoring import SYSTEM as MONITORING
+from execution.sagas.publishing._steps.records import BY_ROW, publications_table
+from execution.sagas.publishing._steps.records import SYSTEM as PUBLICATIONS
+from execution.sagas.publishing._steps.wordpress import BY_ID, DRAFT_OPERATION, site_of
+from execution.sagas.publishing._steps.wordpress import SYSTEM as WORDPRESS
 from execution.sagas.publishing.params import article_resource, effect_key
-from execution.sagas.publishing.records import BY_ROW, publications_table
-from execution.sagas.publishing.records import SYSTEM as PUBLICATIONS
-from execution.sagas.publishing.wordpress import BY_ID, DRAFT_OPERATION, site_of
-from execution.sagas.publishing.wordpress import SYSTEM as WORDPRESS
 from execution.sagas.withdrawal.params import WithdrawParams
 
 UNPUBLISH: Final = "UNPUBLISH_WORDPRESS_POST"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import CompensationState, ReviewKind, State
-from execution.sagas.publishing._pictures import NOT_UPLOADED
-from execution.sagas.publishing.cache_purge import PURGE
-from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
-from execution.sagas.publishing.monitoring import REGISTER
+from execution.sagas.publishing._content.pictures import NOT_UPLOADED
+from execution.sagas.publishing._steps.cache_purge import PURGE
+from execution.sagas.publishing._steps.git_archive import ARCHIVE, REQUEST
+from execution.sagas.publishing._steps.monitoring import REGISTER
 from execution.sagas.publishing.params import ATTACH_TAGS, IMAGE, INLINE_IMAGE
 from execution.sagas.withdrawal.steps import INDEX
 from execution.simulation.environment import ScheduleEnvironment

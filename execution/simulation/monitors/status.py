@@ -15,8 +15,8 @@ from typing import Final
 from execution.core.command import Command, SagaState
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CompensationState, State
 from execution.proposal import CommandView
-from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
-from execution.sagas.publishing.monitoring import REGISTER
+from execution.sagas.publishing._steps.git_archive import ARCHIVE, REQUEST
+from execution.sagas.publishing._steps.monitoring import REGISTER
 from execution.sagas.publishing.params import IMAGE
 from execution.simulation.fakes.world import SimulatedWorld
 from execution.simulation.network import RecordedEffect

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from execution.sagas.publishing.content import (
+from execution.sagas.publishing._content.content import (
     COST_MAX,
     ContentRefused,
     estimated_cost,
@@ -18,7 +18,7 @@ from execution.sagas.publishing.content import (
     render,
     with_structured_data,
 )
-from execution.sagas.publishing.slugs import SLUG_BYTES_MAX, is_slug, slugify
+from execution.sagas.publishing._content.slugs import SLUG_BYTES_MAX, is_slug, slugify
 from execution.text.invisible_chars import escape_invisible, suspicious_characters
 
 CPU_S_MAX = 5.0

@@ -12,7 +12,7 @@ from execution.core.definition import Action, StepDefinition
 from execution.core.outcomes import Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import ContentVersion, Ports, PullRequest
-from execution.sagas.publishing.git_archive import (
+from execution.sagas.publishing._steps.git_archive import (
     ARCHIVE_CONTENT_VERSION,
     OPEN_ARCHIVE_PULL_REQUEST,
     branch_name,

@@ -18,19 +18,19 @@ from execution.core.outcomes import (
 )
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Article, Ports
-from execution.sagas.publishing.featured_image import UPLOAD_FEATURED_IMAGE
-from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
-from execution.sagas.publishing.git_archive import OPEN_ARCHIVE_PULL_REQUEST
-from execution.sagas.publishing.mail import SEND_NOTIFICATION, publication_mail
-from execution.sagas.publishing.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.sagas.publishing.webhook import SEND_WEBHOOK
-from execution.sagas.publishing.wordpress import (
+from execution.sagas.publishing._gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
+from execution.sagas.publishing._steps.featured_image import UPLOAD_FEATURED_IMAGE
+from execution.sagas.publishing._steps.git_archive import OPEN_ARCHIVE_PULL_REQUEST
+from execution.sagas.publishing._steps.mail import SEND_NOTIFICATION, publication_mail
+from execution.sagas.publishing._steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
+from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK
+from execution.sagas.publishing._steps.wordpress import (
     CREATE_WORDPRESS_DRAFT,
     PUBLISH_WORDPRESS_POST,
     TRASH_STAGED_DRAFT,
     draft_marker,
 )
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from tests.unit.execution.sagas.world import (
     DRAFT,
     LIVE,

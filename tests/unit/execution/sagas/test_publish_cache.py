@@ -18,9 +18,9 @@ from execution.sagas._purge_urls import (
     max_batch_count,
     planned_purge_entries,
 )
-from execution.sagas.publishing.cache_purge import PURGE_STEPS
+from execution.sagas.publishing._steps.cache_purge import PURGE_STEPS
+from execution.sagas.publishing._steps.wordpress import PUBLISH
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.sagas.publishing.wordpress import PUBLISH
 from tests.unit.execution.sagas.world import LIVE, PUBLISHED, SETTINGS, World
 from tests.unit.execution.sagas.world import planned as plan_of
 

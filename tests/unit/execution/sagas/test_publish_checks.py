@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from execution.sagas.publishing.checks import LISTED_MAX, article_findings, external_urls, is_link
+from execution.sagas.publishing._gates.checks import LISTED_MAX, article_findings, external_urls, is_link
 from execution.sagas.publishing.params import PublishParams
 from tests.unit.execution.sagas.world import planned
 

@@ -8,9 +8,9 @@ import pytest
 from execution.core.outcomes import Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import MonitoringCheck
-from execution.sagas.publishing.monitoring import REGISTER_MONITORING
+from execution.sagas.publishing._steps.monitoring import REGISTER_MONITORING
+from execution.sagas.publishing._steps.wordpress import PUBLISH
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.sagas.publishing.wordpress import PUBLISH
 from tests.unit.execution.sagas.world import LIVE, PUBLISHED, SETTINGS, World, planned
 
 

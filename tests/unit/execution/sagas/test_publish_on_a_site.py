@@ -15,8 +15,12 @@ from execution.core.command import StepContext
 from execution.core.definition import Action, StepDefinition
 from execution.core.outcomes import Absent, Foreign, Landed, LookupResult, Present, Receipt
 from execution.ports import Ports
-from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
-from execution.sagas.publishing.wordpress import CREATE_WORDPRESS_DRAFT, PUBLISH_WORDPRESS_POST, TRASH_STAGED_DRAFT
+from execution.sagas.publishing._gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
+from execution.sagas.publishing._steps.wordpress import (
+    CREATE_WORDPRESS_DRAFT,
+    PUBLISH_WORDPRESS_POST,
+    TRASH_STAGED_DRAFT,
+)
 from tests.unit.execution.sagas.world import Contents, World, planned
 
 

@@ -8,9 +8,9 @@ from execution.core.definition import StepDefinition
 from execution.core.outcomes import Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import WebhookEvent
-from execution.sagas.publishing.mail import SEND_NOTIFICATION
-from execution.sagas.publishing.webhook import SEND_WEBHOOK
-from execution.sagas.publishing.wordpress import PUBLISH
+from execution.sagas.publishing._steps.mail import SEND_NOTIFICATION
+from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK
+from execution.sagas.publishing._steps.wordpress import PUBLISH
 from tests.unit.execution.sagas.world import PUBLISHED, World, planned
 
 

@@ -11,12 +11,12 @@ from execution.core.outcomes import CannotTell, Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
-from execution.sagas.publishing.mail import NOTIFY
-from execution.sagas.publishing.monitoring import REGISTER, REGISTER_MONITORING
-from execution.sagas.publishing.records import RECORD, RECORD_PUBLICATION
+from execution.sagas.publishing._steps.mail import NOTIFY
+from execution.sagas.publishing._steps.monitoring import REGISTER, REGISTER_MONITORING
+from execution.sagas.publishing._steps.records import RECORD, RECORD_PUBLICATION
+from execution.sagas.publishing._steps.webhook import SEND
+from execution.sagas.publishing._steps.wordpress import PUBLISH
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.sagas.publishing.webhook import SEND
-from execution.sagas.publishing.wordpress import PUBLISH
 from execution.sagas.withdrawal import params
 from execution.sagas.withdrawal.correction import SEND_CORRECTION, SEND_CORRECTION_WEBHOOK
 from execution.sagas.withdrawal.saga import ARTICLE_WITHDRAW_V1, WITHDRAWAL_APPROVAL

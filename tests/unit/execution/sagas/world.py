@@ -35,7 +35,7 @@ from execution.ports import (
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.proposal import Proposal, StoredArtifact
 from execution.sagas._publish_settings import SiteRules
-from execution.sagas.publishing.plan import PublishSettings, plan_publication
+from execution.sagas.publishing._planning.plan import PublishSettings, plan_publication
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 
 BOUNDS = Bounds()

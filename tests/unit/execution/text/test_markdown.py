@@ -4,8 +4,8 @@
 
 import pytest
 
-from execution.sagas.publishing.content import ContentRefused, parse_content, plain_text, render
-from execution.sagas.publishing.inline_images import UploadedImage, inline_images, with_uploaded_images
+from execution.sagas.publishing._content.content import ContentRefused, parse_content, plain_text, render
+from execution.sagas.publishing._content.inline_images import UploadedImage, inline_images, with_uploaded_images
 
 
 def html(source, content_format="markdown"):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.sagas.publishing.content import plain_text, render
+from execution.sagas.publishing._content.content import plain_text, render
 from execution.text.comparison import compare_rendering
 
 LONG = "The market opens early and stays open until the last of the plum jam has been sold."

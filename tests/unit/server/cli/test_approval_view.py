@@ -13,7 +13,7 @@ from rich.console import Console
 
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
-from execution.sagas.publishing.content import render
+from execution.sagas.publishing._content.content import render
 from server.admin.approvals import ApprovalScreen, LiveArticle
 from server.admin.html_text import readable_lines
 from server.cli.approval_view import render_approval

@@ -1,0 +1,1 @@
+"""Turns proposed text and pictures into the markup that the site stores, without any I/O."""

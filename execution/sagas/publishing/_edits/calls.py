@@ -1,0 +1,126 @@
+"""An edit as one call of a plan: what the plan's approver sees, and what the plan's approval does not cover."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Mapping
+from typing import Any, Final
+
+from execution.catalog import CallPreview, GroupSupport
+from execution.core.definition import CheckFinding
+from execution.core.outcomes import CannotTell, require_value
+from execution.ports import Ports
+from execution.ports._live_post import LivePost
+from execution.ports._post_fields import changed_fields
+from execution.ports._site_parts import UNSAVABLE
+from execution.proposal import Proposal
+from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
+from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
+from execution.sagas.publishing._planning.edit_summary import changed_values
+from execution.sagas.publishing._planning.edit_text import edited_text
+from execution.sagas.publishing._site.consequences import consequences_of_write
+from execution.sagas.publishing._site.target import for_post_type
+from execution.sagas.publishing._site.visibility import visibility_notes
+from execution.sagas.publishing.params import PublishParams, guarded_stamps
+from execution.text._line_diff import unified_diff
+
+_OTHER_TEXT: Final = "The plan cannot show the exact text of this edit. Propose the edit by itself."
+_OWN_APPROVAL: Final = {
+    "revision": "An editor changed the draft of this edit.",
+    "losses": "The site drops or changes part of this edit.",
+    "pictures": "The edit shows a picture that the plan did not.",
+}
+
+
+def _obstacle(params: Mapping[str, Any]) -> str:
+    if not params.get("edit"):
+        return "Only edits of existing posts can be combined."
+    if fields := params["edit"].get(UNSAVABLE):
+        return (
+            f"The {' and '.join(fields)} of this post has markup that Remit's WordPress account cannot save, so the "
+            "plan could not be rolled back. Propose this edit by itself."
+        )
+    named = [name for name in ("publish_at", "notify", "pictures", "structured_data") if params.get(name)]
+    return f"An edit with {' or '.join(named)} needs its own approval." if named else ""
+
+
+async def _preview(
+    ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
+) -> CallPreview | CannotTell:
+    """The texts of a call are stored only when its turn comes, so they are made from its proposal again."""
+    params, base = PublishParams.of(frozen), LivePost.from_json(proposal.base or {})
+    if params.undoes:
+        content = (proposal.content or b"").decode()
+    else:
+        content = (await asyncio.to_thread(edited_text, base, proposal)).content.html
+    if hashlib.sha256(content.encode()).hexdigest() != params.content_sha256:
+        return CallPreview(findings=(CheckFinding(code="not_plannable", where="content", detail=_OTHER_TEXT),))
+    if is_part_edit(frozen):
+        findings, notes = await part_findings(ports, params, base.content, content), list[str]()
+        if isinstance(findings, CannotTell):
+            return findings
+    else:
+        checked = await _post_notes(ports, frozen, now_ms)
+        if isinstance(checked, CannotTell):
+            return checked
+        notes = checked or []
+        findings = (changed_finding(params),) if checked is None else await _post_findings(ports, frozen, content)
+        if isinstance(findings, CannotTell):
+            return findings
+    diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
+    hidden = (f"Invisible character: {each}" for each in params.hidden)
+    return CallPreview(
+        diff="\n".join(diff),
+        fields={"URL": base.url, **changed_values(params, base)},
+        warnings=(*notes, *params.warnings, *hidden),
+        findings=findings,
+    )
+
+
+async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> list[str] | CannotTell | None:
+    """Return the consequences of the edit, or None if the post is no longer as it was read."""
+    params = PublishParams.of(frozen)
+    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    post = await site.field_values(post_id=params.post_id or "")
+    if isinstance(post, CannotTell):
+        return None if post.code == "gone" else post
+    if changed_fields(post, guarded_stamps(params)):
+        return None
+    proposed, writes = params.fields or {}, frozen["edit"].get("writes", {})
+    # The site resolves a proposed parent only when the edit runs, so assume that it is another one.
+    fields = writes | ({"parent": None} if "parent" in proposed else {})
+    more = await consequences_of_write(site, params, params.post_id or "", post, fields)
+    if isinstance(more, CannotTell):
+        return more
+    dated = {**post, "date_gmt": proposed.get("date") or writes.get("date_gmt") or post["date_gmt"]}
+    visibility = visibility_notes(dated, params.status, is_new=False, now_ms=now_ms)
+    return [*(line for lines in visibility.values() for line in lines), *more]
+
+
+async def _post_findings(
+    ports: Ports, frozen: Mapping[str, Any], content: str
+) -> tuple[CheckFinding, ...] | CannotTell:
+    """Find what the call must keep or restore and cannot. Its own checks run only after the earlier calls."""
+    params = PublishParams.of(frozen)
+    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    if unrestorable := await unrestorable_references(site, params):
+        return unrestorable
+    live = await site.texts(post_id=params.post_id or "")
+    if isinstance(live, CannotTell):
+        return live
+    texts = {name: text for name, text in live.items() if name not in params.named}
+    if params.undoes:
+        restored = {"content": content, **frozen["edit"]["raw"]}
+        texts |= {name: text for name, text in restored.items() if name in params.named}
+    removed = await site.structure.unsavable(texts) if site.structure else {}
+    if isinstance(removed, CannotTell):
+        return removed
+    return tuple(CheckFinding(code=MARKUP_STRIPPED, where=name) for name in removed)
+
+
+def _needs_person(subject: Mapping[str, Any]) -> str | None:
+    return next((reason for name, reason in _OWN_APPROVAL.items() if subject.get(name)), None)
+
+
+EDITS_IN_GROUPS: Final = GroupSupport(obstacle=_obstacle, preview=_preview, needs_person=_needs_person)

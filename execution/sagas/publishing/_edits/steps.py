@@ -1,0 +1,87 @@
+"""What saga version 4 changes in the steps of version 3. An edit of a site's part has no draft."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from execution.core._calls.undo import CHANGED_SINCE
+from execution.core.command import StepContext
+from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, Part, StepDefinition
+from execution.core.outcomes import CannotTell, Receipt
+from execution.ports import Ports
+from execution.ports._post_fields import TEXTS, changed_fields
+from execution.sagas.publishing._edits import parts as part_edits
+from execution.sagas.publishing._gates.edit_checks import changed_finding, unrestorable_references
+from execution.sagas.publishing._gates.fields import FIELD_REFUSED
+from execution.sagas.publishing._gates.gates import VALIDATE
+from execution.sagas.publishing._site.target import FIND_EXISTING_POST, PUBLISH, site_of
+from execution.sagas.publishing._site.visibility import utc_text
+from execution.sagas.publishing._steps.wordpress import TRASH_STAGED
+from execution.sagas.publishing.params import DRAFT, FIND_POST, SAVE_REVISION, PublishParams, guarded_stamps
+
+T = TypeVar("T")
+_Function = Callable[[Ports, StepContext], Awaitable[T]]
+
+
+def for_version_4(part: Part[Ports]) -> Part[Ports]:
+    """Return a step or gate of version 3 as version 4 has it."""
+    if isinstance(part, ApprovalGate):
+        return replace(part, subject=_either(part_edits.part_subject, part.subject))
+    if isinstance(part, CheckGate) and part.name == FIND_POST:
+        check = _either(part_edits.check_part, _find_edited_post)
+        return replace(part, check=check, ends=part.ends | {CHANGED_SINCE, FIELD_REFUSED})
+    if isinstance(part, CheckGate) and part.name == VALIDATE:
+        return replace(part, check=_either(part_edits.validate_part, part.check), ends=part.ends | {CHANGED_SINCE})
+    if isinstance(part, StepDefinition) and part.name == PUBLISH:
+        action = part.action
+        assert action.observe and action.compare, "the pivot has a lookup and a comparison"
+        either = replace(
+            action,
+            forward=_either(part_edits.prepare_part_write, action.forward),
+            observe=_either(part_edits.find_part_write, action.observe),
+            compare=_either(part_edits.compare_part, action.compare),
+        )
+        return replace(part, action=either)
+    if part.name in (DRAFT, TRASH_STAGED):
+        return replace(part, when=_only_for_posts(part.when))
+    return part
+
+
+def _either(for_part: _Function[T], for_post: _Function[T]) -> _Function[T]:
+    def run(ports: Ports, context: StepContext) -> Awaitable[T]:
+        return (for_part if part_edits.is_part_edit(context.params) else for_post)(ports, context)
+
+    return run
+
+
+def _only_for_posts(when: Callable[[Mapping[str, Any]], bool]) -> Callable[[Mapping[str, Any]], bool]:
+    return lambda params: when(params) and not part_edits.is_part_edit(params)
+
+
+async def _find_edited_post(ports: Ports, context: StepContext) -> Receipt | tuple[CheckFinding, ...] | CannotTell:
+    """Also record what decides the bytes of an edit's pivot: a future date to discard, and a revision to save."""
+    found, params = await FIND_EXISTING_POST.check(ports, context), PublishParams.of(context.params)
+    if params.edit is None or params.post_id is None or isinstance(found, CannotTell):
+        return found
+    if isinstance(found, tuple) and found:
+        return (changed_finding(params),) if params.undoes else found
+    site, more = site_of(ports, context), dict[str, Any]()
+    if unrestorable := await unrestorable_references(site, params):
+        return unrestorable
+    if params.undoes or "status" in params.named:
+        post = await site.field_values(post_id=params.post_id)
+        if isinstance(post, CannotTell):
+            return post
+        if params.undoes and changed_fields(post, guarded_stamps(params)):
+            return (changed_finding(params),)
+        if "status" in params.named and post["date_gmt"] > utc_text(context.accepted_at_ms):
+            more["scheduled_at"] = post["date_gmt"]
+    if site.structure and site.key_strategy != "plugin" and set(TEXTS).intersection(params.named):
+        revisions = await site.structure.revision_state(params.post_id)
+        if isinstance(revisions, CannotTell):
+            return revisions
+        more |= {SAVE_REVISION: True} if revisions == "can_be_added" else {}
+    known = found if isinstance(found, Receipt) else Receipt(resource_id=params.post_id, data={"planned": True})
+    return replace(known, data={**known.data, **more}) if more else found

@@ -1,0 +1,1 @@
+"""The checks and the approval that come before the pivot."""

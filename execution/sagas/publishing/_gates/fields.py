@@ -1,0 +1,185 @@
+"""CHECK_POST_FIELDS: resolve the author, date, parent, custom fields and language before anything is written.
+
+The receipt holds the values to send (`SITE_FIELDS`), the language, and a description of each for the approver.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from execution.core.command import StepContext
+from execution.core.definition import CheckFinding, CheckGate
+from execution.core.events import canonical
+from execution.core.outcomes import CannotTell, Receipt
+from execution.ports import Ports, WordPress
+from execution.ports._post_fields import META
+from execution.ports._site_structure import SiteEntry, SiteStructure
+from execution.sagas.publishing._site.field_lookup import (
+    FieldRefused,
+    custom_values,
+    find_author,
+    find_parent,
+    require_read_result,
+)
+from execution.sagas.publishing._site.languages import choose_language, has_language
+from execution.sagas.publishing._site.target import resolved_params, site_of
+from execution.sagas.publishing.params import CHECK_FIELDS, DRAFT, SITE_FIELDS, PublishMode, PublishParams, status_of
+from execution.text.timestamps import parse_instant
+
+FIELD_REFUSED: Final = "field_refused"
+_TOP_LEVEL: Final = ("0", "/", "none")
+_PREVIOUS_CHARS_MAX: Final = 200
+_LABELS: Final = {"date_gmt": "date", "comment_status": "comments"}
+_SCHEMA_NAMES: Final = {"featured_image": "featured_media"}
+_OPTIONAL: Final = ("author", "parent", "comment_status", "excerpt", "categories", "tags", "featured_image")
+
+
+@dataclass(slots=True)
+class _FieldResolver:
+    """`post` holds the fields of the post that will be overwritten, and is empty for a new one."""
+
+    site: WordPress
+    structure: SiteStructure
+    params: PublishParams
+    proposed: Mapping[str, Any]
+    post: Mapping[str, Any]
+    values: dict[str, Any] = field(default_factory=dict)
+    shown: dict[str, str] = field(default_factory=dict)
+
+    def put(self, name: str, value: Any, text: str, previous: object) -> None:
+        self.values[name] = value
+        changes = self.post and self.post.get(name) != value
+        self.shown[name] = f"{text} (was: {str(previous)[:_PREVIOUS_CHARS_MAX]})" if changes else text
+
+    async def check_schema(self) -> None:
+        """WordPress silently ignores a field that the post type does not have."""
+        schema, post_type = require_read_result(await self.structure.schema()), self.params.post_type
+        if schema is None or schema.post_type != post_type or not {"title", "content"} <= schema.fields:
+            fix = "Ask the user to check its show_in_rest option, and its REST base in the site's post_types."
+            raise FieldRefused("post_type", f'The REST API has no type "{post_type}" with a title and content. {fix}')
+        for name in _OPTIONAL:
+            given = self.proposed.get(name) or getattr(self.params, name, None)
+            if given and _SCHEMA_NAMES.get(name, name) not in schema.fields:
+                raise FieldRefused(name, f'The post type "{post_type}" does not support {name}. Remove it.')
+        for name, value in custom_values(schema, self.proposed.get("custom_fields", {})).items():
+            self.put(name, value, canonical(value), canonical(self.post.get(name)))
+
+    async def resolve_author(self) -> None:
+        author = await find_author(self.structure, self.proposed["author"].strip())
+        before = require_read_result(await self.structure.authors(str(self.post["author"]))) if self.post else ()
+        self.put("author", author.entry_id, author.name, before[0].name if before else "another user")
+
+    async def resolve_parent(self) -> SiteEntry | None:
+        if self.params.post_type == "post":
+            raise FieldRefused("parent", 'Posts have no parent. Remove parent, or use post_type "page".')
+        reference, before = self.proposed["parent"].strip(), self.post.get("parent")
+        page = None if reference.lower() in _TOP_LEVEL else await find_parent(self.structure, reference)
+        if page is not None and self.post:
+            below = self.post["url"].rstrip("/") + "/"
+            if str(page.entry_id) == self.params.post_id or (
+                page.url.startswith(below) and below.endswith(f"/{self.post['slug']}/")
+            ):
+                raise FieldRefused("parent", "A page cannot be moved below itself. Choose another parent.")
+        listed = require_read_result(await self.structure.published({"include": str(before)})) if before else ()
+        previous = listed[0].name if listed else before or "none"
+        self.put("parent", page.entry_id if page else 0, f"{page.name}, {page.url}" if page else "none", previous)
+        return page
+
+    def resolve_date(self, context: StepContext) -> None:
+        """WordPress schedules a post with a future date, and publishes a scheduled one that gets a past date."""
+        text = self.proposed["date"]
+        local = datetime.fromisoformat(text.partition("[")[0])
+        now = datetime.fromtimestamp(context.accepted_at_ms // 1000, UTC)
+        latest = max(now, parse_instant(self.params.publish_at)) if self.params.publish_at else now
+        if status_of(context) == "future":
+            if local <= now:
+                raise FieldRefused(
+                    "date", 'The post is scheduled. To publish it with a past date, add status "publish".'
+                )
+        elif local > latest:
+            same_day = latest.astimezone(local.tzinfo).replace(microsecond=0)
+            if same_day.date() != local.date() or "T12:00:00" not in text:
+                raise FieldRefused("date", "The date is in the future. To schedule the post, use publish_at instead.")
+            local, text = same_day, same_day.isoformat()  # today's date, proposed before noon
+        value = local.astimezone(UTC).replace(tzinfo=None).isoformat()
+        self.put("date_gmt", value, text, f"{self.post.get('date_gmt')}Z")
+
+    async def receipt(self, context: StepContext) -> Receipt:
+        proposed = self.proposed
+        if self.params.rest_base or "custom_fields" in proposed:
+            await self.check_schema()
+        if "author" in proposed:
+            await self.resolve_author()
+        if "date" in proposed:
+            self.resolve_date(context)
+        if comments := proposed.get("comment_status"):
+            self.put("comment_status", comments, comments, self.post.get("comment_status"))
+        parent = await self.resolve_parent() if "parent" in proposed else None
+        language = await choose_language(self.site, self.structure, self.params, self.post, parent)
+        if language is not None or "language" in proposed:
+            self.shown["language"] = language.name if language else "not set, because the site reports no languages"
+        data = {SITE_FIELDS: canonical(self.values), "shown": canonical(self.shown)}
+        return Receipt(resource_id="fields", data={**data, "language": language.code if language else ""})
+
+
+async def _check_fields(ports: Ports, context: StepContext) -> Receipt | tuple[CheckFinding, ...] | CannotTell:
+    site, params = site_of(ports, context), resolved_params(context)
+    if site.structure is None:
+        return ()
+    post = require_read_result(await site.field_values(post_id=params.post_id)) if params.post_id else {}
+    try:
+        return await _FieldResolver(site, site.structure, params, params.fields or {}, post).receipt(context)
+    except FieldRefused as refused:
+        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+
+
+async def check_draft_language(
+    ports: Ports, context: StepContext, params: PublishParams
+) -> tuple[CheckFinding, ...] | CannotTell:
+    """Check that the draft got its language. Polylang ignores it for a post type that it does not translate."""
+    checked, structure = context.receipts.get(CHECK_FIELDS), site_of(ports, context).structure
+    code = str(checked.data["language"]) if checked else ""
+    if not code or structure is None or await has_language(structure, context.receipts[DRAFT].reference, code):
+        return ()
+    detail = (
+        f'The site did not give the draft the language "{code}". Remove language, or ask the user to enable '
+        f'translations for the type "{params.post_type}" in Polylang.'
+    )
+    return (CheckFinding(code=FIELD_REFUSED, where="language", detail=detail),)
+
+
+async def shown_settings(ports: Ports, context: StepContext) -> dict[str, Any]:
+    """Return the resolved fields for the approval's subject. A new post that names none has the default language."""
+    checked, structure = context.receipts.get(CHECK_FIELDS), site_of(ports, context).structure
+    shown = {} if checked is None else json.loads(str(checked.data["shown"]))
+    if checked is None and structure is not None and resolved_params(context).post_id is None:
+        languages = await structure.languages()
+        for each in () if isinstance(languages, CannotTell) else languages:
+            shown |= {"language": f"{each.name} (the site's default)"} if each.is_default else {}
+    edited = context.revision.get("changed", ())  # an editor's value in the draft replaces the proposed one
+    labelled = {
+        _LABELS.get(name, name.replace(META, "custom field ", 1)): text
+        for name, text in shown.items()
+        if name not in edited
+    } | (context.params.get("edit") or {}).get("shown", {})
+    return {"settings": labelled} if labelled else {}
+
+
+def _needs_field_resolution(params: Mapping[str, Any]) -> bool:
+    """Terms belong to a language. So does the default category, which replaces those that an update omits."""
+    replaces_terms = "categories" in params["named"] if params.get("edit") else params["mode"] != PublishMode.FIRST
+    return replaces_terms or any(params.get(name) for name in ("fields", "rest_base", "categories", "tags"))
+
+
+CHECK_POST_FIELDS: Final[CheckGate[Ports]] = CheckGate(
+    name=CHECK_FIELDS,
+    check=_check_fields,
+    reads=DRAFT,
+    when=_needs_field_resolution,
+    ends=frozenset({FIELD_REFUSED}),
+    summary="look up the author, parent and language, and check the custom fields",
+)

@@ -1,0 +1,161 @@
+"""Apply the text changes of an edit to the post that the agent read. No I/O."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from html import unescape
+from typing import Any, Final
+
+from execution.core.events import canonical
+from execution.ports._live_post import LivePost
+from execution.ports._post_fields import parse_footnotes
+from execution.ports._site_parts import PLAIN_KINDS
+from execution.proposal import IntakeRefused, Proposal
+from execution.sagas.publishing._content.content import ContentRefused, RenderedContent, render
+from execution.text._replacements import (
+    EditedHtml,
+    ReplacementRefused,
+    Span,
+    TextReplacement,
+    append_html,
+    apply_replacements,
+    check_markup,
+    prepend_html,
+)
+from execution.text._search import TextSearch, searchable_text
+from execution.text.escaping import escape_text
+from execution.text.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
+from execution.text.notices import quote_excerpt
+
+CHANGES: Final = "content_is_changes"
+"""An argument that marks a proposal's content as JSON with `replacements`, `prepend` and `append`."""
+_MARK: Final = re.compile(r'data-fn="([^"]++)"')
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EditedText:
+    """The new content with the renderer's reports, and the spans of the base that stay.
+
+    footnotes: their new JSON, if they change. shown: each changed note, for the approver.
+    warnings: sentences about copies of the replaced text that remain.
+    """
+
+    content: RenderedContent
+    kept: tuple[Span, ...] = ()
+    footnotes: str | None = None
+    shown: tuple[tuple[str, str], ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def edited_text(base: LivePost, proposal: Proposal) -> EditedText:
+    """Raises IntakeRefused."""
+    arguments, content = proposal.arguments, proposal.content or b""
+    notes, patterns = parse_footnotes(base.footnotes), (proposal.base or {}).get("patterns") or ()
+    texts = [note["content"] for note in notes]
+    try:
+        if not arguments.get(CHANGES):
+            whole = _render(content, base, arguments, title=arguments.get("title") or unescape(base.title))
+            return _with_footnotes(EditedText(content=whole), base, texts)
+        changes = json.loads(content)
+        replacements = [TextReplacement(**each) for each in changes.get("replacements", ())]
+        edited = apply_replacements(base.content, replacements, texts)
+        elsewhere = [
+            f"{quote_excerpt(each.old)} is also in {place}"
+            for each in replacements
+            if each.all
+            for place in _other_places(each.old, base, arguments, patterns)
+        ]
+        text = EditedText(
+            content=_with_additions(edited, changes, base, arguments),
+            kept=edited.kept,
+            warnings=(*edited.warnings, *elsewhere),
+        )
+        return _with_footnotes(text, base, edited.footnotes)
+    except ContentRefused as refused:
+        raise IntakeRefused(f"content_{refused.code}", field="content") from None
+    except ReplacementRefused as refused:
+        places = [f"It is in {each}" for each in _other_places(refused.missing, base, {}, patterns)]
+        unread = [each["post_id"] for each in patterns if "content" not in each and refused.missing]
+        if unread:
+            places.append(f"It may be in a synced pattern that the post shows: {', '.join(unread)}.")
+        raise IntakeRefused(refused.code, field="replacements", detail=" ".join((str(refused), *places))) from None
+
+
+def with_kept_markup(proposed: str, stored: str, field: str) -> str:
+    """Return the HTML for a title or excerpt. It is plain text, except for tags that it already had.
+
+    Raises IntakeRefused.
+    """
+    if proposed.split() == unescape(stored).split() and proposed.count("\n") == stored.count("\n"):
+        return stored
+    tags = {
+        unescape(source): source
+        for piece, source in tokenize_with_source(stored)
+        if isinstance(piece, HtmlTag) and piece.name in ELEMENTS
+    }
+    parts = re.split(f"({'|'.join(map(re.escape, tags))})", proposed) if tags else [proposed]
+    html = "".join(tags[part] if at % 2 else escape_text(part) for at, part in enumerate(parts))
+    try:
+        check_markup(stored, html)
+    except ReplacementRefused:
+        detail = f"`{field}` is plain text, except for the tags that it has now. Keep each pair as it is, or remove it."
+        raise IntakeRefused("markup_broken", field=field, detail=detail) from None
+    return html
+
+
+def _render(source: bytes, base: LivePost, arguments: Mapping[str, Any], title: str = "") -> RenderedContent:
+    """An agent that has read block markup often answers in it and leaves `content_format` at its default."""
+    chosen = str(arguments.get("content_format") or "markdown")
+    if base.post_type in PLAIN_KINDS:
+        chosen = "html"
+    elif chosen == "markdown" and source.lstrip().startswith(b"<!-- wp:") and source.rstrip().endswith(b"-->"):
+        chosen = "blocks"
+    return render(source, chosen, title=title)
+
+
+def _with_additions(
+    edited: EditedHtml, changes: Mapping[str, Any], base: LivePost, arguments: Mapping[str, Any]
+) -> RenderedContent:
+    result = RenderedContent(html=edited.html)
+    for name, add in (("prepend", prepend_html), ("append", append_html)):
+        if name in changes:
+            addition = _render(changes[name].encode(), base, arguments)
+            result = RenderedContent(
+                html=add(result.html, addition.html),
+                removed=(*result.removed, *addition.removed),
+                warnings=(*result.warnings, *addition.warnings),
+            )
+    return result
+
+
+def _with_footnotes(text: EditedText, base: LivePost, texts: Sequence[str]) -> EditedText:
+    """A note goes with its mark."""
+    before = parse_footnotes(base.footnotes)
+    removed = set(_MARK.findall(base.content)) - set(_MARK.findall(text.content.html))
+    after, shown = [], []
+    for number, (note, new) in enumerate(zip(before, texts, strict=True), start=1):
+        if note["id"] not in removed:
+            after.append(note | {"content": new})
+        if note["id"] in removed or new != note["content"]:
+            shown.append(
+                (f"footnote {number}", f"{'removed' if note['id'] in removed else new} (was: {note['content']})")
+            )
+    return replace(text, footnotes=canonical(after), shown=tuple(shown)) if shown else text
+
+
+def _other_places(
+    old: str, base: LivePost, arguments: Mapping[str, Any], patterns: Sequence[Mapping[str, str]]
+) -> Iterator[str]:
+    """Name the texts of the page that replacements do not reach, and how to change each."""
+    if not old.strip():
+        return
+    wanted = TextSearch.of(old[:1_000]).phrase
+    for name in ("title", "excerpt", "meta_description"):
+        if name not in arguments and wanted.search(searchable_text(getattr(base, name))):
+            yield f"the {name.replace('_', ' ')}. To change that, send `{name}`."
+    for pattern in patterns:
+        if wanted.search(searchable_text(pattern.get("content", ""))):
+            yield f'a synced pattern that the post shows. To change that, read and edit post="{pattern["post_id"]}".'

@@ -1,0 +1,101 @@
+"""Keep the changes that an editor makes to the draft of a waiting proposal.
+
+The changes are recorded as the `revision` of a new approval request, and `article_of` applies them to the frozen
+article. The approver therefore sees and signs the editor's version, and an approval given before the change is void.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from html import unescape
+from typing import Any, Final
+
+from execution.core.command import StepContext
+from execution.core.outcomes import CannotTell
+from execution.ports import Ports
+from execution.ports._post_fields import VISIBILITY, changed_fields
+from execution.sagas.publishing._content.pictures import library_label
+from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
+from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
+
+_NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags"})
+"""The status and slug stay as proposed. The content is stored by hash, and tags by name."""
+
+
+async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any] | CannotTell:
+    """Return how the draft differs from what Remit saved; empty if it does not.
+
+    A draft that was deleted, scheduled or made private keeps its last revision, and the pivot opens a review.
+    """
+    draft, params, site = context.receipts.get(DRAFT), resolved_params(context), site_of(ports, context)
+    if draft is None or "stamps" not in draft.data or (rebased_version(context) and params.mode in NEW_POST):
+        return context.revision
+    values = await site.field_values(post_id=draft.resource_id)
+    if isinstance(values, CannotTell):
+        return context.revision if values.code == "gone" else values
+    if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "draft"):
+        return context.revision
+    changed = changed_fields(values, json.loads(str(draft.data["stamps"])))
+    if not changed:
+        return {}
+    post = await site.article(post_id=draft.resource_id)
+    if isinstance(post, CannotTell):
+        return post
+    revision: dict[str, Any] = {
+        "changed": list(changed),
+        "version": values["version"],
+        "raw_hash": values["raw_hash"],
+        "values": {name: values.get(name) for name in changed if name not in _NOT_COPIED},
+    }
+    if "tags" in changed:
+        revision["values"]["tags"] = list(post.tags)
+        revision["tags"] = list(dict.fromkeys((*post.tags, *new_tags(context))))
+    if "categories" in changed:
+        revision["categories"] = list(post.categories)
+    if "content" in changed:
+        revision["content_ref"] = artifact_ref(hashlib.sha256(values["content"].encode()).hexdigest())
+        revision["attached"] = [values["content"]]
+    if values["status"] == "publish":
+        revision["public_at"] = values["url"]
+    return _without_idle_save(revision, context.revision)
+
+
+def _without_idle_save(revision: dict[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
+    """A save that changed nothing keeps the known version, so that it does not void an approval.
+
+    Only the version shows a second change of the slug, status or password, because their values are not copied.
+    """
+    same = all(known.get(name) == value for name, value in revision.items() if name not in ("version", "attached"))
+    if same and not set(VISIBILITY).intersection(revision["changed"]):
+        return revision | {"version": known["version"]}
+    return revision
+
+
+def approved_params(context: StepContext) -> PublishParams:
+    """Return the parameters with the editor's title and content hash, for records and notifications."""
+    params = PublishParams.of(context.params)
+    if not context.revision:
+        return params
+    shown = revised_subject({"revision": context.revision})
+    sha256 = shown.get("content_ref", params.content_sha256).rpartition("/")[2]
+    return replace(params, title=" ".join(shown.get("title", params.title).split()), content_sha256=sha256)
+
+
+def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an approval's subject with the editor's values in place of the proposed ones, for display."""
+    revision = subject.get("revision") or {}
+    values = dict(revision.get("values", {}))
+    shown = {name: revision[name] for name in ("content_ref", "categories", "tags") if name in revision}
+    shown |= {name: unescape(values.pop(name)) for name in ("title", "excerpt") if name in values}
+    if "meta_description" in values:
+        shown["meta_description"] = values.pop("meta_description")
+    if "featured_media" in values:
+        media_id = values.pop("featured_media")
+        shown |= {"featured_image": library_label(media_id), "image": None}
+    others = {name: value for name, value in values.items() if name not in shown}
+    if others or "settings" in subject:  # `settings` describes the proposed fields as the site resolved them
+        shown["fields"] = others
+    return {**subject, **shown}

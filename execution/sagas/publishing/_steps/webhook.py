@@ -1,0 +1,42 @@
+"""Send one signed webhook about a publication, after every other step has succeeded."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.command import StepContext
+from execution.core.definition import StepDefinition
+from execution.ports import Ports, WebhookEvent
+from execution.sagas._purge_urls import live_url
+from execution.sagas.notifications import event_id, modified_time, webhook_step
+from execution.sagas.publishing._steps.draft_revision import approved_params
+from execution.sagas.publishing._steps.wordpress import publication_receipt
+
+SEND: Final = "SEND_WEBHOOK"
+KIND: Final = "article.published"
+
+
+def publication_event(context: StepContext) -> WebhookEvent:
+    """Build the webhook event. Raises Unprepared before the publication."""
+    params = approved_params(context)
+    live = publication_receipt(context)
+    return WebhookEvent(
+        event_id=event_id(context),
+        kind=KIND,
+        at=modified_time(live),
+        data={
+            "site": params.site,
+            "article_id": params.article_id,
+            "version": params.version,
+            "title": params.title,
+            "url": live_url(live.reference, params.url),
+        },
+    )
+
+
+SEND_WEBHOOK: Final[StepDefinition[Ports]] = webhook_step(
+    name=SEND,
+    operation="notify",
+    event=publication_event,
+    summary="notify the approved webhook that the article is live",
+)
