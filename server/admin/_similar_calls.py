@@ -19,10 +19,10 @@ from execution.policy._rule_folders import enclosing_folders
 from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_digest
 from execution.policy.approvers import approvers_needed
 from execution.store._access import authority
+from server._permissions.approving import is_barred_as_owner
 from server.admin._rule_facts import describe_limits, limits_from_example
 from server.admin._rule_fields import _usage_error
 from server.admin._rule_scope import intents_by_name, path_arguments, server_tool, snake_case
-from server.admin._team.self_approval import is_barred_as_owner
 from server.admin.approval_rules import SIMILAR_TO, build_terms
 from server.admin.approvals import RequestScreen
 from server.installation import Installation

@@ -190,7 +190,7 @@ async def approve(
             )
     except CommandFailed as error:
         if error.code in ("own_agent", "own_undo"):
-            from server.admin._team.self_approval import whom_to_ask
+            from server._permissions.approving import whom_to_ask
 
             error.fix = whom_to_ask(settings, shown.saga)
         raise

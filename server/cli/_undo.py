@@ -32,7 +32,7 @@ def undo(
     """
 
     async def run_undo(at: Installation) -> None:
-        from server.admin._team.self_approval import is_barred_as_owner, whom_to_ask
+        from server._permissions.approving import is_barred_as_owner, whom_to_ask
         from server.admin._undo import start_undo
 
         async with acting_operator(at, operator, OperatorVerb.REPEAT).attempt(command, reason="undo") as by:

@@ -29,6 +29,7 @@ from execution.views._cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
+from server._permissions.approving import possible_approvers
 from server.admin import approvals
 from server.admin._approval_notes import approval_notes
 from server.admin._live_article import live_article
@@ -36,7 +37,6 @@ from server.admin._read_log import describe_retention, recent_reads
 from server.admin._recheck import recheck_diff
 from server.admin._revisions import RevisionComparison, compare_with_rejected
 from server.admin._similar_calls import similar_calls
-from server.admin._team.self_approval import possible_approvers
 from server.admin.apply_act import freeze_scopes
 from server.admin.diff import GONE, edited_fields, read_text
 from server.admin.event_text import format_value

@@ -17,7 +17,7 @@ from execution.store._approvals.readiness import stuck_jobs
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
-from server.admin._team.self_approval import possible_approvers
+from server._permissions.approving import possible_approvers
 from server.admin.signing import OPERATOR
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest

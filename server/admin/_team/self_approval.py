@@ -5,16 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from execution.core._reviews.verdicts import PERSON
-from execution.core.command import Command, SagaState
-from execution.policy.approvers import is_forbidden_self_approval, is_proposer
 from execution.store._approvals import loosening_log
 from server.admin._operator_config import edit_config
 from server.configuration.loader import load_config
 from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
-from server.operators import approvers_for, approvers_of
 
 
 async def set_self_approval(at: Installation, systems: Sequence[str], *, allowed: bool) -> Settings:
@@ -55,27 +51,3 @@ def describe_policy(settings: Settings) -> str:
     if not settings.team.self_approval:
         return "Nobody can approve their own agent's changes."
     return f"Approvers can approve their own agents' changes only on {', '.join(settings.team.self_approval)}."
-
-
-def is_barred_as_owner(settings: Settings, root: Command, name: str) -> bool:
-    """Whether the operator cannot approve the command because it is their own undo or their own agent's."""
-    return is_forbidden_self_approval(root, PERSON + name, approvers_of(settings))
-
-
-def possible_approvers(settings: Settings, saga: SagaState) -> tuple[str, ...]:
-    """Return the operators whose approval of this command workers would accept."""
-    approvers = approvers_of(settings)
-    return tuple(
-        name
-        for name in approvers_for(settings, saga.root)
-        if not is_proposer(saga, (name, *settings.operator[name].aliases))
-        and not is_forbidden_self_approval(saga.root, PERSON + name, approvers)
-    )
-
-
-def whom_to_ask(settings: Settings, saga: SagaState) -> str:
-    """Tell someone who cannot approve their own command who can."""
-    names = possible_approvers(settings, saga)
-    if not names:
-        return "Nobody else can yet: an administrator can run `remit people invite` or `remit people self-approval`."
-    return f"Ask {' or '.join(names)}, at {settings.team.url}/approvals/{saga.root.command_id}"
