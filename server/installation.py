@@ -68,7 +68,7 @@ class Installation:
     def intake(self, wake: Callable[[DueSaga], None] | None = None) -> Intake:
         """Return the service that accepts proposals. `wake` notifies a worker."""
         from execution.admission.intake import Intake
-        from server._agent_owners import ProposalOwners
+        from server._permissions.agent_owners import ProposalOwners
 
         wake = wake or self.wake
         return Intake(
@@ -91,7 +91,7 @@ class Installation:
     def worker(self, ports: Ports, bus: Bus) -> Worker:
         """Build a worker. `bus` announces the commands that need work."""
         from execution.engine.worker import Worker
-        from server.operators import ConfiguredOperators, approvers_of, known_operators
+        from server._permissions.operators import ConfiguredOperators, approvers_of, known_operators
 
         return Worker(
             store=self.store,
@@ -149,6 +149,7 @@ class Installation:
         from capabilities.details import grant_action_named
         from execution.admission._reads import ReadQuotas
         from execution.admission._withdrawals import Withdrawals
+        from server._permissions.operators import ConfiguredOperators, known_operators
         from server.agent_api._plans import plan_offers
         from server.agent_api._reads import ReadService
         from server.agent_api._undo import UndoAuthorizer, undo_offers
@@ -158,7 +159,6 @@ class Installation:
         from server.agent_api.preview import PlanPreviewer
         from server.agent_api.records import StoreRecords
         from server.agent_api.tools import GatewayTools
-        from server.operators import ConfiguredOperators, known_operators
 
         settings, intake = self.config.settings, self.intake(wake)
         gateway = Gateway(

@@ -270,7 +270,7 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
     These alert on pending work and on commands that no running release can finish, and audit and archive if
     configured.
     """
-    from server.admin.upgrade import alert_about_stranded
+    from server._setup.upgrade import alert_about_stranded
     from server.jobs.alerts import AlertSender
     from server.jobs.archive import archive_periodically
     from server.jobs.audit import audit_periodically

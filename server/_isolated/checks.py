@@ -12,9 +12,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from server.admin._backup import named_paths
-from server.admin._database_files import sqlite_files, tls_files
-from server.admin._moved_entries import Connection, wrapped_connections
+from server._backup.backup import named_paths
+from server._clients.moved_entries import Connection, wrapped_connections
+from server._setup.database_files import sqlite_files, tls_files
 from server.configuration.loader import Config, _secret_variables
 from server.wrapping._hidden_home import PROGRAM_SUFFIXES
 from server.wrapping._known_servers import KUBECONFIG_SECRET

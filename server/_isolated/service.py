@@ -20,9 +20,9 @@ from typing import IO, Any, Final
 
 from pydantic import BaseModel
 
+from server._backup.backup import _unused_path
 from server._isolated.code import copy_code, run_as_root
-from server.admin._backup import _unused_path
-from server.admin._user_service import RESTART_DELAY_S, _run_service_manager, _systemd_quoted, service_name
+from server._setup.user_service import RESTART_DELAY_S, _run_service_manager, _systemd_quoted, service_name
 from server.configuration._isolation import Isolation, former_home
 from server.exits import CommandFailed
 

@@ -25,19 +25,21 @@ from capabilities.keys import generate_operator_key, save_private_key
 from execution.store._access import authority
 from execution.store._maintenance import snapshot
 from execution.store.errors import StoreError
+from server._access import key_rotation
+from server._access.signing import acting_with_key
+from server._backup import backup
+from server._backup.move import confirm_move
+from server._clients.moved_entries import wrapped_systems
 from server._isolated import checks
-from server.admin import _backup, _invitations, _operator_config, key_rotation
-from server.admin._moved_entries import wrapped_systems
-from server.admin.move import confirm_move
-from server.admin.signing import acting_with_key
-from server.admin.upgrade import check_upgrade
+from server._people import invitations, operator_config
+from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER
+from server._setup.upgrade import check_upgrade
 from server.app import open_for_inspection
 from server.configuration._isolation import MARKER, Isolation
 from server.configuration.loader import CONFIG_NAME, ConfigError, load_config
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed
 from server.intents.loading import SERVER_BYTES_MAX
-from server.operators import KEY_SUFFIX, KEYS_FOLDER
 
 DECISIONS_MAX: Final = 1_000
 INVITATION_S: Final = 3 * 86_400
@@ -69,7 +71,7 @@ def inspect_home(home: Path) -> dict[str, str]:
 
 def export_home(home: Path) -> None:
     with tempfile.TemporaryDirectory() as scratch:
-        file, _ = _backup.back_up(load_config(home), Path(scratch), lambda copy: None)
+        file, _ = backup.back_up(load_config(home), Path(scratch), lambda copy: None)
         with file.open("rb") as packed:
             shutil.copyfileobj(packed, sys.stdout.buffer)
 
@@ -79,7 +81,7 @@ def import_home(home: Path, directories: Mapping[str, str]) -> None:
     with tempfile.NamedTemporaryFile() as packed:
         shutil.copyfileobj(sys.stdin.buffer, packed)
         packed.flush()
-        _backup.restore(Path(packed.name), home, lambda copy: None, replace=False)
+        backup.restore(Path(packed.name), home, lambda copy: None, replace=False)
     (home / MARKER).unlink(missing_ok=True)
     config = load_config(home)
     for name in directories.keys() & config.settings.intent.keys():
@@ -104,7 +106,7 @@ def adopt_home(home: Path, isolation: Mapping[str, Any]) -> dict[str, Any]:
         key, file = generate_operator_key(name), home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}"
         file.unlink()
         save_private_key(key, file)
-        _operator_config.replace_key(home, name, key.public_key().encode())
+        operator_config.replace_key(home, name, key.public_key().encode())
     for file in (file for folder in ("tokens", "invitations") for file in home.glob(f"{folder}/*") if file.is_file()):
         file.unlink()
     (home / MARKER).write_text(Isolation.model_validate(isolation).model_dump_json(indent=2))
@@ -157,7 +159,7 @@ async def _end_earlier_access(home: Path, operator: str) -> str:
         for decision_id in (each.decision_id for each in await at.store.read(opened)):
             by = await signer(OperatorVerb.DECISION_CLOSE).sign_and_record(decision_id)
             await at.store.transact(partial(authority.close_decision, decision_id=decision_id, by=by, now_ms=now_ms))
-        return (await _invitations.invite(at, operator, None, INVITATION_S)).url
+        return (await invitations.invite(at, operator, None, INVITATION_S)).url
 
 
 def leave_pointer(home: Path, isolation: Mapping[str, Any], agent: str) -> None:
@@ -184,7 +186,7 @@ def _take_place(folder: Path, target: Path) -> None:
 
 
 def _beside(home: Path, suffix: str) -> Path:
-    return _backup._unused_path(home.with_name(f"{home.name}.{suffix}"))
+    return backup._unused_path(home.with_name(f"{home.name}.{suffix}"))
 
 
 def _main(step: str, home: str, arguments: str = "[]") -> int:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from execution.core._reviews.verdicts import PERSON
 from execution.core.command import Command, SagaState
 from execution.policy.approvers import is_forbidden_self_approval, is_proposer
+from server._permissions.operators import approvers_for, approvers_of
 from server.configuration.settings import Settings
-from server.operators import approvers_for, approvers_of
 
 
 def is_barred_as_owner(settings: Settings, root: Command, name: str) -> bool:

@@ -17,11 +17,12 @@ from anyascii import anyascii
 from adapters._openid import Account
 from execution.store._access import people
 from execution.store.connection import Connection
-from server._agent_owners import agent_of
+from server._people.invitations import FOLDER as INVITATIONS_FOLDER
+from server._people.operator_config import edit_config, set_passkeys
+from server._permissions.agent_owners import agent_of
+from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER, named_operator
 from server._sso.provider import load_refresh_token, save_refresh_token, sso_of
 from server._sso.unrecognized import find_unrecognized
-from server.admin._invitations import FOLDER as INVITATIONS_FOLDER
-from server.admin._operator_config import edit_config, set_passkeys
 from server.configuration._sso.memberships import Membership, changing_memberships, read_memberships
 from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config
@@ -29,7 +30,6 @@ from server.configuration.roles import OperatorRole
 from server.configuration.settings import PasskeySection, Settings
 from server.exits import CommandFailed
 from server.installation import Installation
-from server.operators import KEY_SUFFIX, KEYS_FOLDER, named_operator
 
 NAME_CHARS_MAX: Final = 32
 PASSKEYS_MAX: Final = 20

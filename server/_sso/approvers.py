@@ -7,9 +7,10 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
+from server._people.operator_config import edit_config, set_passkeys
+from server._permissions.operators import named_operator
 from server._sso.accounts import check_passkey_is_new, set_waiting_passkey
 from server._sso.provider import sso_of
-from server.admin._operator_config import edit_config, set_passkeys
 from server.configuration._sso.access import approval_limits, granted_by
 from server.configuration._sso.memberships import Membership, Standing, read_memberships, standing_of
 from server.configuration._sso_sections import LinkSection
@@ -18,7 +19,6 @@ from server.configuration.roles import OperatorRole
 from server.configuration.settings import PasskeySection, Settings
 from server.exits import CommandFailed, ExitCode
 from server.machine import SystemClock
-from server.operators import named_operator
 
 
 def link_of(settings: Settings, name: str) -> LinkSection:

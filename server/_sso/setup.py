@@ -9,10 +9,10 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from adapters._openid import DISCOVERY_PATH, GOOGLE, ProviderError
+from server._people.operator_config import edit_config
 from server._sso.accounts import linked_people
 from server._sso.approvers import link_of
 from server._sso.provider import connect, delete_refresh_token, sso_of
-from server.admin._operator_config import edit_config
 from server.configuration._sso.memberships import read_memberships, write_private_file
 from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for

@@ -10,11 +10,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from execution.store._access import people
+from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER
 from server.configuration._sso.memberships import read_memberships
 from server.configuration._sso_sections import SsoSection
 from server.configuration.loader import Config, load_config
 from server.installation import Installation
-from server.operators import KEY_SUFFIX, KEYS_FOLDER
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

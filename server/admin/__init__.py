@@ -1,1 +1,1 @@
-"""Operator use cases shared by the command line and the console."""
+"""Holds no code. It is the parent of import paths of earlier releases, which `_remit._moved` keeps working."""

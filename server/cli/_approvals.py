@@ -29,7 +29,7 @@ def list_approvals(
 
     Oldest first, with one row for each person. For proposals that are still waiting, use `remit ls`.
     """
-    from server.admin._approval_export import approval_rows, as_csv
+    from server._history.approval_export import approval_rows, as_csv
 
     if csv and as_json:
         raise CommandFailed("usage", "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)

@@ -11,10 +11,10 @@ from capabilities.keys import OperatorKey
 from execution.core._calls.tools import intent_name
 from execution.policy.approval_rules import RuleTerms
 from execution.store._commands.acts import OperatorAct
-from server.admin._similar_calls import SimilarCalls, similar_calls
-from server.admin.approval_rules import check_may_sign, describe_conditions, free_values
-from server.admin.approvals import RequestScreen
-from server.admin.signing import ActingOperator
+from server._access.signing import ActingOperator
+from server._approvals.approvals import RequestScreen
+from server._rules.rules import check_may_sign, describe_conditions, free_values
+from server._rules.similar_calls import SimilarCalls, similar_calls
 from server.cli.output import text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode

@@ -32,7 +32,7 @@ def backup(
 
     Remit can keep running. The file contains your keys and secrets, and is not encrypted.
     """
-    from server.admin._backup import back_up
+    from server._backup.backup import back_up
     from server.configuration.loader import load_config
 
     check = _JournalCheck("No backup was written. Run `remit verify` on this home.")
@@ -59,7 +59,7 @@ def restore(
 
     The restored home sends nothing until you have confirmed what happened after the backup.
     """
-    from server.admin import _backup
+    from server._backup import backup as _backup
     from server.configuration.loader import existing_home
 
     folder, check = existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")

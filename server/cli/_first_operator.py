@@ -54,7 +54,7 @@ def _is_terminal() -> bool:
 def _ask_for_name() -> str:
     from anyascii import anyascii
 
-    from server.admin.init_home import login_name
+    from server._setup.init_home import login_name
 
     default = login_name()
     while True:

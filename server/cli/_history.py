@@ -11,7 +11,7 @@ from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin._change_search import FoundChange
+    from server._history.change_search import FoundChange
     from server.installation import Installation
 
 
@@ -29,7 +29,7 @@ def search_history(
 
     Newest first, with the agent, the person behind it, the approver and the undo.
     """
-    from server.admin._change_search import INCOMPLETE, SCOPE, search_changes
+    from server._history.change_search import INCOMPLETE, SCOPE, search_changes
 
     text = " ".join(name).strip()
     if not text:

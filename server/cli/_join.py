@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import typer
 
-from server.admin.client_config import McpHost, format_configuration, stdio_configuration
+from server._clients.config import McpHost, format_configuration, stdio_configuration
 from server.cli.options import JsonOption
 from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
@@ -45,7 +45,7 @@ def join(
 
     You sign in through the browser. The client then renews its own tokens for 90 days.
     """
-    from server.admin import client_files
+    from server._clients import files as client_files
     from server.configuration.loader import own_command
     from server.transport._joined import JoinedSignIn, origin_of
     from server.wrapping._join import is_invitation_refused, sign_in_to_remit

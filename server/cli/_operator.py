@@ -70,9 +70,9 @@ def invite(
 
     They need only a browser. It shows them a code, which you pass to `remit operator confirm`.
     """
-    from server.admin import _invitations
+    from server._people import invitations
+    from server._permissions.operators import named_operator
     from server.agent_api.results import format_time
-    from server.operators import named_operator
 
     if not 0 < parse_duration_s(ttl) <= INVITATION_S_MAX:
         raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
@@ -92,7 +92,7 @@ def invite(
                 distinct_values(intent),
                 distinct_values(site),
             )
-        invitation = await _invitations.invite(at, name, section, parse_duration_s(ttl))
+        invitation = await invitations.invite(at, name, section, parse_duration_s(ttl))
         until = format_time(invitation.expires_at_ms)
         if as_json:
             output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {})})
@@ -140,10 +140,10 @@ def confirm(
 
     Make sure that the code comes from them. No restart is needed.
     """
-    from server.admin import _invitations
+    from server._people import invitations
 
     async def run_confirm(at: Installation) -> None:
-        passkey, output = await _invitations.confirm_invitation(at, name, code), Output(as_json)
+        passkey, output = await invitations.confirm_invitation(at, name, code), Output(as_json)
         output.show(
             {"operator": name, "passkey": passkey.code}, text_line(f"{name} can now log in at {passkey.origin}")
         )
@@ -168,9 +168,9 @@ def passkey_only(
     Rules and unused approvals that the key signed become invalid. It still signs tokens and repairs. No restart is
     needed. If you lose your passkeys, remove key_approves from your section of remit.toml.
     """
-    from server.admin._operator_config import require_passkey
-    from server.admin.approval_rules import list_rules
-    from server.operators import named_operator
+    from server._people.operator_config import require_passkey
+    from server._permissions.operators import named_operator
+    from server._rules.rules import list_rules
 
     async def run_passkey_only(at: Installation) -> None:
         who, output = named_operator(at.config.settings, name), Output(as_json)
@@ -188,7 +188,7 @@ def passkey_only(
 @operator.command("ls")
 def list_operators(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List operators, their passkeys and open invitations."""
-    from server.admin._invitations import invitation_state, invitations_of
+    from server._people.invitations import invitation_state, invitations_of
     from server.agent_api.results import format_time
 
     async def run_list_operators(at: Installation) -> None:
@@ -243,8 +243,8 @@ def remove(
     Their sessions end immediately, and workers stop accepting their approvals and rules. No restart is needed. On a
     shared server, this also ends their agents, as `remit people remove` does.
     """
-    from server.admin._invitations import cancel_invitation
-    from server.admin._operator_config import remove_passkey
+    from server._people.invitations import cancel_invitation
+    from server._people.operator_config import remove_passkey
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
@@ -266,7 +266,7 @@ def remove(
 
 async def _remove_operator(at: Installation, name: str, key: str | None) -> tuple[dict[str, Any], list[str]]:
     """Remove the operator, and return what became of their agents, as JSON data and as text."""
-    from server.admin._team import removal
+    from server._people import removal
 
     administrator = removal.administrator_name(at.config, key)
     if at.config.settings.team.is_shared:

@@ -16,7 +16,7 @@ from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin._invitations import Invitation
+    from server._people.invitations import Invitation
     from server.configuration.loader import Config
     from server.installation import Installation
 
@@ -41,8 +41,8 @@ def add_phone(
     This gives the console an HTTPS address, sets up alerts through ntfy, and shows a QR code with which the phone
     creates a passkey. Keep `remit up` running. With --json it asks nothing, and `remit operator confirm` completes it.
     """
+    from server._permissions.operators import named_operator
     from server.configuration.loader import load_config
-    from server.operators import named_operator
 
     config, output = load_config(home), Output(as_json)
     who = named_operator(config.settings, name)
@@ -55,12 +55,12 @@ def add_phone(
     topic_url = _configure(config, who, public_url, ntfy)
 
     async def run_add_phone(at: Installation) -> None:
-        from server.admin import _invitations
+        from server._people import invitations
 
         notes = [with_home(note, home) for note in await _apply_to_running_remit(at, public_url)]
         for note in notes:
             output.note(note)
-        invitation = await _invitations.invite(at, who, None, WAIT_S)
+        invitation = await invitations.invite(at, who, None, WAIT_S)
         if as_json:
             urls = {"url": invitation.url, "console_url": public_url, "ntfy_url": topic_url}
             output.show({"operator": who, **urls, "notes": notes})
@@ -82,7 +82,7 @@ def _check_ntfy_server(url: str) -> None:
 
 
 def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
-    from server.admin._tailscale import Tailscale
+    from server._setup.tailscale import Tailscale
 
     console = config.settings.console
     chosen = (given or "").strip().rstrip("/").lower()
@@ -107,7 +107,7 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
 def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> str | None:
     """Edit remit.toml. Return the URL of the phone's ntfy topic, if it has one."""
     from capabilities.keyfile import PRIVATE_MODE, replace_file
-    from server.admin._operator_config import edit_config
+    from server._people.operator_config import edit_config
     from server.machine import new_secret
 
     name, file = f"phone-{who}", f"secrets/phone-{who}.url"
@@ -156,19 +156,19 @@ async def _apply_to_running_remit(at: Installation, public_url: str) -> list[str
 
 async def _enroll(at: Installation, invitation: Invitation) -> None:
     from execution.store._access import invitations as stored
-    from server.admin import _invitations
+    from server._people import invitations
 
     print("\nScan this with the phone's camera, and create a passkey on the page that opens.\n")
     _print_qr_code(invitation.url)
     print(f"Waiting for {WAIT_S // 60} minutes. Press Ctrl-C to stop.", flush=True)
-    while await _invitations.invitation_state(at, invitation) == "invited":  # noqa: ASYNC110 (another process writes it)
+    while await invitations.invitation_state(at, invitation) == "invited":  # noqa: ASYNC110 (another process writes it)
         await asyncio.sleep(POLL_S)
     row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
     passkey = invitation.passkey(row.registration, row.proof or "") if row and row.registration else None
     if passkey is None or not typer.confirm(f"Does the phone show the code {passkey.code}?"):
-        await _invitations.cancel_invitation(at, invitation.name)
+        await invitations.cancel_invitation(at, invitation.name)
         raise CommandFailed("phone_not_added", "No passkey was added.", "Run this command again for a new QR code.")
-    await _invitations.confirm_invitation(at, invitation.name, passkey.code)
+    await invitations.confirm_invitation(at, invitation.name, passkey.code)
 
 
 def _show_subscription(topic_url: str, home: Path | None) -> None:

@@ -8,9 +8,9 @@ from typing import Any, Final
 from rich.console import RenderableType
 
 from execution.core._calls.changes import Change, ChangeAction
-from server.admin import approvals
-from server.admin._all_changes import fields_of
-from server.admin._recheck import with_current_notes
+from server._approvals import approvals
+from server._approvals.all_changes import fields_of
+from server._approvals.recheck import with_current_notes
 from server.agent_api._dry_runs import CheckedPreview
 from server.agent_api.preview import ToolPreview
 from server.cli.approval_view import quote_untrusted, render_summary

@@ -37,7 +37,7 @@ def list_reads(
     kept as long as `read_arguments_days` says, which is 30 days in a new home.
     """
     from execution.core._person import agent_with_person
-    from server.admin._read_log import describe_retention, erasable_read_ids, erase_reads, recent_reads
+    from server._history.read_log import describe_retention, erasable_read_ids, erase_reads, recent_reads
 
     if erase and not search.strip():
         fix = "Add --search with a read's ID or the text to look for."

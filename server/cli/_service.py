@@ -51,9 +51,9 @@ def install(
     ] = False,
 ) -> None:
     """Run `remit up` now and at every login, with systemd or launchd. Run it again to restart."""
-    from server.admin._protected_folders import protected_folder_warnings
-    from server.admin._user_service import LaunchdService, service_for
-    from server.admin.tokens import issuer_of
+    from server._access.tokens import issuer_of
+    from server._setup.protected_folders import protected_folder_warnings
+    from server._setup.user_service import LaunchdService, service_for
     from server.configuration.loader import OPERATOR_KEY_VARIABLE, _lasting_folder, environment_variable, own_command
 
     check_rule_options(allow_rules=allow_rules, no_rules=no_rules)
@@ -103,7 +103,7 @@ def install(
 @services.command("status")
 def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Show whether the service is installed and running."""
-    from server.admin._user_service import service_for
+    from server._setup.user_service import service_for
     from server.cli._service_isolated import isolated_service
     from server.configuration.loader import existing_home
 
@@ -122,7 +122,7 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
 @services.command("uninstall")
 def uninstall(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Stop the service and remove it. The home is kept, and an isolated one is given back to you."""
-    from server.admin._user_service import service_for
+    from server._setup.user_service import service_for
     from server.cli import _service_isolated
     from server.configuration.loader import existing_home
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.admin.lookup import find_status, saga_of
+from server._history.lookup import find_status, saga_of
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, text_line
 from server.configuration.roles import OperatorVerb
@@ -33,7 +33,7 @@ def undo(
 
     async def run_undo(at: Installation) -> None:
         from server._permissions.approving import is_barred_as_owner, whom_to_ask
-        from server.admin._undo import start_undo
+        from server._repair.undo import start_undo
 
         async with acting_operator(at, operator, OperatorVerb.REPEAT).attempt(command, reason="undo") as by:
             proposed = await start_undo(at, command, operator=by)

@@ -17,8 +17,8 @@ from server.cli.output import Output, pluralize, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin._moved_entries import MovedEntries, MovedEntry
-    from server.admin._unwrap import Removal
+    from server._clients.moved_entries import MovedEntries, MovedEntry
+    from server._setup.unwrap import Removal
     from server.configuration.loader import Config
     from server.installation import Installation
 
@@ -41,7 +41,7 @@ def unwrap(
 
     This cancels their waiting commands, revokes their approval rules and deletes their secrets. History stays.
     """
-    from server.admin._moved_entries import MovedEntries
+    from server._clients.moved_entries import MovedEntries
     from server.configuration._isolation import isolated_home
     from server.configuration.loader import load_config
 
@@ -92,8 +92,8 @@ class _Departure:
 
     async def run(self, at: Installation, operator: str | None, *, yes: bool) -> tuple[list[Removal], list[str]]:
         """Check all servers before changing any. Return their removals, and what left the clients' files."""
-        from server.admin import _unwrap
-        from server.admin._moved_entries import wrap_lock
+        from server._clients.moved_entries import wrap_lock
+        from server._setup import unwrap as _unwrap
         from server.wrapping._move_in import ending_settings, files_with_entries_back
 
         home = self.config.home
@@ -119,7 +119,7 @@ class _Departure:
         return removals, edits
 
     def _record(self) -> MovedEntries:
-        from server.admin._moved_entries import MovedEntries
+        from server._clients.moved_entries import MovedEntries
         from server.wrapping._move_in import entries_leading_to
 
         record = MovedEntries.of(self.config.home)
@@ -180,7 +180,7 @@ def _server_folders(config: Config, servers: Sequence[str]) -> list[Path]:
 
 
 def _describe_remains(config: Config, folders: Sequence[Path], *, is_last: bool, everything: bool) -> Iterator[str]:
-    from server.admin._user_service import service_for
+    from server._setup.user_service import service_for
 
     for folder in folders:
         yield f"The folder {folder} remains, with any files that the server saved there."

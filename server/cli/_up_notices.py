@@ -14,7 +14,7 @@ from adapters.desktop import DesktopNotifier
 from execution.store._approvals import pending
 from execution.store._commands import registry
 from execution.store.connection import Connection
-from server.admin._server_problems import server_problems
+from server._setup.server_problems import server_problems
 from server.cli.options import with_home
 from server.configuration.loader import Config, environment_variable
 from server.installation import Installation

@@ -34,7 +34,7 @@ def bypass_line(config: Config) -> str:
 
 def moved_clients(config: Config) -> list[str]:
     """Return the clients that `remit wrap --from` has already connected."""
-    from server.admin._moved_entries import MovedEntries
+    from server._clients.moved_entries import MovedEntries
 
     with suppress(CommandFailed):
         return list(dict.fromkeys(each.place.client.value for each in MovedEntries.of(config.home).entries))

@@ -15,8 +15,8 @@ from capabilities.details import grant_action_named
 from capabilities.issuer import DecisionRecord
 from execution.core.events import canonical
 from execution.store._access import authority
-from server.admin import tokens
-from server.admin.signing import ActingOperator
+from server._access import tokens
+from server._access.signing import ActingOperator
 from server.cli.decisions import check_approvers
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed

@@ -5,8 +5,8 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
-from server.admin._client_servers import ClientEntry, ClientFile
-from server.admin.client_files import config_file_of
+from server._clients.files import config_file_of
+from server._clients.servers import ClientEntry, ClientFile
 from server.cli._questions import confirm
 from server.cli.errors import as_failure, expected_errors
 from server.wrapping._client_prompts import missing_allowance

@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 from execution.text.invisible_chars import escape_invisible
-from server.admin._client_edits import AddedSetting
-from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
-from server.admin._moved_entries import Connection, wrapped_connections, wrapped_systems
-from server.admin.client_config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
-from server.admin.client_files import config_file_of
+from server._clients.config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
+from server._clients.edits import AddedSetting
+from server._clients.files import config_file_of
+from server._clients.moved_entries import Connection, wrapped_connections, wrapped_systems
+from server._clients.servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
 from server.authoring.workspace import usage_error
 from server.cli._wrap_allow import offer_allowance
 from server.cli._wrap_draft import ServerDraft, existing_config

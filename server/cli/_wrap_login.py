@@ -53,7 +53,7 @@ def _is_supported() -> bool:
 
 
 def _could_install(home: Path | None) -> bool:
-    from server.admin._user_service import service_for
+    from server._setup.user_service import service_for
     from server.cli._service_isolated import isolated_service
     from server.configuration.loader import load_config
 

@@ -28,8 +28,8 @@ def list_acts(
     Newest first. For approvals and rulings, use `remit journal`. Exits with 1 if a signature is invalid.
     """
     from execution.store._commands.acts import recent
-    from server.admin.signing import act_json
-    from server.operators import known_operators
+    from server._access.signing import act_json
+    from server._permissions.operators import known_operators
 
     async def run_acts(at: Installation) -> bool:
         believed = known_operators(at.config.settings)

@@ -17,15 +17,15 @@ from execution.core._calls.all_changes import unpack
 from execution.core._calls.tools import wrapped_tool_name
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
-from server.admin._all_changes import cut_values_note, fields_of, signed_results
-from server.admin._argument_layout import ArgumentBlock
-from server.admin._call_summary import summarize_call
-from server.admin._plan_screen import PlanApprovalScreen
-from server.admin._plan_summary import NAMED_MAX
-from server.admin._revisions import RevisionComparison
-from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomApprovalScreen, RequestScreen, field_label
-from server.admin.diff import truncate_diff
-from server.admin.html_text import readable_lines
+from server._approvals.all_changes import cut_values_note, fields_of, signed_results
+from server._approvals.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomApprovalScreen, RequestScreen, field_label
+from server._approvals.argument_layout import ArgumentBlock
+from server._approvals.call_summary import summarize_call
+from server._approvals.diff import truncate_diff
+from server._approvals.html_text import readable_lines
+from server._approvals.plan_screen import PlanApprovalScreen
+from server._approvals.plan_summary import NAMED_MAX
+from server._approvals.revisions import RevisionComparison
 from server.agent_api.results import format_time
 from server.cli.output import render_fields, text_line
 

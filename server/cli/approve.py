@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.core.states import RejectionReason
     from execution.proposal import ApprovalView
-    from server.admin.approval_rules import RuleView
+    from server._rules.rules import RuleView
     from server.configuration.loader import Config
     from server.installation import Installation
 
@@ -112,7 +112,7 @@ def approve(
 
     async def run_approve(at: Installation) -> int:
         from execution.store._approvals.pending import ApprovalFilter
-        from server.admin.tokens import agent_subject
+        from server._access.tokens import agent_subject
         from server.cli.bulk_approvals import approve_many
         from server.cli.decisions import require_decision
 
@@ -142,11 +142,11 @@ def _approve_one(
     as_json: bool,
     allow_similar: bool,
 ) -> None:
-    from server.admin import approvals
-    from server.admin._recheck import with_current_notes
-    from server.admin._revisions import compare_with_rejected
-    from server.admin.approval_rules import store_rule
-    from server.admin.freezes import restrictions_blocking
+    from server._access.freezes import restrictions_blocking
+    from server._approvals import approvals
+    from server._approvals.recheck import with_current_notes
+    from server._approvals.revisions import compare_with_rejected
+    from server._rules.rules import store_rule
     from server.cli._approve_similar import render_offer, similar_rule
     from server.cli.approval_view import render_approval, render_decision_commands
     from server.cli.freeze import format_restrictions
@@ -251,7 +251,7 @@ def unapprove(
 
 async def _is_started_plan(at: Installation, command_id: str) -> bool:
     from execution.core._plans.groups import is_group, progress_of
-    from server.admin.lookup import saga_of
+    from server._history.lookup import saga_of
 
     saga = await saga_of(at, command_id)
     return is_group(saga.root) and bool(progress_of(saga).calls)

@@ -83,7 +83,7 @@ def restore(
     as_json: JsonOption = False,
 ) -> None:
     """Restore an archived command's events and content to the journal."""
-    from server.admin.lookup import find_status
+    from server._history.lookup import find_status
 
     async def run_restore(at: Installation) -> None:
         from server.jobs.archive import restore_from_archive

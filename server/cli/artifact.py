@@ -159,9 +159,9 @@ def erase(
 ) -> None:
     """Permanently erase stored content, or a command's arguments and results. The journal still verifies."""
 
-    from server.admin._command_erasure import erasable_documents, erase_command
-    from server.admin.approvals import explain_refusals
-    from server.admin.lookup import saga_of
+    from server._approvals.approvals import explain_refusals
+    from server._history.lookup import saga_of
+    from server._repair.command_erasure import erasable_documents, erase_command
     from server.jobs.archive import erase_everywhere
 
     async def erase_artifact(at: Installation) -> None:

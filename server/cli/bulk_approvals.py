@@ -19,16 +19,16 @@ from execution.core._calls.order import proposal_order
 from execution.policy.approvers import approvers_needed
 from execution.store._access import authority
 from execution.store._approvals import pending
-from server.admin import approvals
-from server.admin._recheck import is_outdated, recheck_selection
-from server.admin._selection import Selection
+from server._approvals import approvals
+from server._approvals.recheck import is_outdated, recheck_selection
+from server._approvals.selection import Selection
 from server.cli.output import Output, on_terminal, render_fields, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.store._approvals.pending import ApprovalFilter
-    from server.admin.approvals import RequestScreen
+    from server._approvals.approvals import RequestScreen
     from server.installation import Installation
 
 _WHY: Final = {

@@ -16,7 +16,7 @@ import typer
 from execution.core.states import ReviewKind, Verdict
 from execution.store._approvals.pending import ReviewFilter, ReviewItem, ReviewPage
 from execution.text.timestamps import format_age
-from server.admin.signing import ActingOperator
+from server._access.signing import ActingOperator
 from server.cli.options import parse_duration_s, sign_and_apply
 from server.cli.output import Output, on_terminal, pluralize, render_table, text_line
 from server.exits import CommandFailed, ExitCode

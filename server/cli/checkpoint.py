@@ -78,7 +78,7 @@ def prove(
     as_json: JsonOption = False,
 ) -> None:
     """Export a proof of a command's history. It contains the full events; checking it needs only the public key."""
-    from server.admin.lookup import find_status
+    from server._history.lookup import find_status
 
     async def run_prove(at: Installation) -> None:
         from server.jobs import checkpoints

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from capabilities.details import IntentName
     from capabilities.issuer import RiskClass
     from execution.store._access.authority import StoredDecision
-    from server.admin.signing import ActingOperator
-    from server.admin.tokens import DecisionScope
+    from server._access.signing import ActingOperator
+    from server._access.tokens import DecisionScope
     from server.installation import Installation
 
 decisions = new_command_group("Manage what agents may propose (also `remit access`).")
@@ -95,8 +95,8 @@ def open_decision_command(
     unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
 ) -> None:
     """Open a decision that allows an agent to make proposals."""
-    from server.admin._read_grants import read_scopes
-    from server.admin.tokens import DecisionScope
+    from server._access.read_grants import read_scopes
+    from server._access.tokens import DecisionScope
 
     wanted = DecisionScope(
         agent=parse_agent_name(agent),
@@ -174,7 +174,7 @@ async def sign_and_record_decision(
 ) -> StoredDecision:
     """Sign and record a decision."""
     from execution.store._access import authority
-    from server.admin.tokens import build_decision, signed_decision_fields
+    from server._access.tokens import build_decision, signed_decision_fields
 
     decision = build_decision(who.at, wanted, by=who.by, tokens=tokens, uses=uses, days=days)
     opening = replace(who, verb=OperatorVerb.DECISION_OPEN)
@@ -197,9 +197,9 @@ def parse_risk_class(name: str) -> RiskClass:
 def check_approvers(at: Installation, wanted: DecisionScope, deciding: Collection[str], people: int = 1) -> None:
     """Check that enough operators could approve the agent's proposals. At high risk, those in `deciding` cannot."""
     from capabilities.issuer import RiskClass
-    from server.admin.tokens import places_in_scope
+    from server._access.tokens import places_in_scope
+    from server._permissions.operators import approvers_within, check_others_approve
     from server.configuration.policy import lowest_risk_minimum
-    from server.operators import approvers_within, check_others_approve
 
     least = lowest_risk_minimum(at.config.settings, places_in_scope(at.config.settings, wanted), wanted.intents)
     high = RiskClass.HIGH in (wanted.risk, least.risk)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.console import RenderableType
 
-from server.admin.lookup import find_status
+from server._history.lookup import find_status
 from server.cli.options import (
     HomeOption,
     JsonOption,

@@ -29,7 +29,7 @@ def export(
     Only workers get production credentials, and only the issuer gets the token signing key. Operator keys and tokens
     are never copied. The journal must be on PostgreSQL.
     """
-    from server.admin.export_home import export_home
+    from server._backup.export_home import export_home
     from server.configuration.loader import load_config
 
     target = directory.expanduser().absolute()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.console import RenderableType
 
-from server.admin.lookup import find_status
+from server._history.lookup import find_status
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
@@ -26,7 +26,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from execution.store._access.authority import Restriction
-    from server.admin.signing import ActingOperator
+    from server._access.signing import ActingOperator
     from server.installation import Installation
 
 freeze = new_command_group("Pause all writes, or those of one site, system or tenant.")
@@ -89,7 +89,7 @@ def freeze_on(
     named = _freeze_scope(scope, everything=everything)
 
     async def run_freeze_on(at: Installation) -> None:
-        from server.admin.freezes import describe_scope, lift_command
+        from server._access.freezes import describe_scope, lift_command
 
         who = acting_operator(at, operator, OperatorVerb.FREEZE_ON)
         fresh = await sign_and_apply(who, named, reason=reason)
@@ -114,7 +114,7 @@ def freeze_off(
     named = _freeze_scope(scope, everything=everything)
 
     async def run_freeze_off(at: Installation) -> None:
-        from server.admin.freezes import active_freezes, describe_scope
+        from server._access.freezes import active_freezes, describe_scope
 
         lifted = await sign_and_apply(acting_operator(at, operator, OperatorVerb.FREEZE_OFF), named)
         text = (
@@ -157,7 +157,7 @@ def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 def format_restrictions(stops: Iterable[Restriction]) -> list[RenderableType]:
     """Format one line per freeze or hold."""
-    from server.admin.freezes import describe_freeze
+    from server._access.freezes import describe_freeze
 
     return [text_line(advice_with_home(describe_freeze(each)), "bold") for each in stops]
 

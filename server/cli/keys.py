@@ -14,7 +14,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin.key_rotation import KnownKey
+    from server._access.key_rotation import KnownKey
     from server.configuration.loader import Config
     from server.installation import Installation
 
@@ -35,7 +35,7 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
     Also prints the key set's digest, which the journal records with each accepted command.
     """
-    from server.admin.key_rotation import key_set_digest
+    from server._access.key_rotation import key_set_digest
     from server.agent_api.results import format_time
 
     async def run_list_keys(at: Installation) -> None:
@@ -58,7 +58,7 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
 @keys.command("rotate")
 def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Switch to a new signing key. Existing tokens stay valid until they expire."""
-    from server.admin import key_rotation
+    from server._access import key_rotation
     from server.agent_api.results import format_time
 
     async def run_rotate(at: Installation) -> None:
@@ -90,7 +90,7 @@ def retire(
     as_json: JsonOption = False,
 ) -> None:
     """Remove an old signing key. If it was compromised, also run `remit revoke key KID` to pause its commands."""
-    from server.admin import key_rotation
+    from server._access import key_rotation
 
     async def run_retire(at: Installation) -> None:
         async with acting_operator(at, operator, OperatorVerb.KEYS_RETIRE).attempt(kid, at_once=now):
@@ -134,7 +134,7 @@ def operator_key(
 
 
 def _load_known_keys(config: Config) -> tuple[KnownKey, ...]:
-    from server.admin.key_rotation import known_keys
+    from server._access.key_rotation import known_keys
 
     return known_keys(config)
 

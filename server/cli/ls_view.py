@@ -18,7 +18,7 @@ from execution.store._objects.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
 from execution.views.search import SearchCriteria, search
 from execution.views.titles import quoted_title
-from server.admin.lookup import find_status
+from server._history.lookup import find_status
 from server.agent_api.results import format_time
 from server.cli.options import distinct_values, with_home
 from server.cli.output import render_table, text_line

@@ -25,7 +25,8 @@ def confirm_move(
 ) -> None:
     """Resume work after moving the home or its database. You sign that Remit did not run after this copy was made,
     and that the old one will not be used again. Otherwise notifications could be sent twice."""
-    from server.admin import freezes, move
+    from server._access import freezes
+    from server._backup import move
     from server.app import open_for_inspection
     from server.configuration.loader import load_config
 
@@ -58,7 +59,7 @@ def move_to_postgresql(
     Stop Remit first. The copy is verified before the SQLite file is retired. If the move is interrupted, run it again.
     """
     from execution.store._drivers.engine import display_name
-    from server.admin.move_to_postgresql import move_journal, target_url
+    from server._backup.move_to_postgresql import move_journal, target_url
     from server.cli.progress import progress_bar
     from server.configuration.loader import load_config
 

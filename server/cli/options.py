@@ -13,7 +13,7 @@ import typer
 from server.cli._typer_internals import get_current_context
 
 if TYPE_CHECKING:
-    from server.admin.signing import ActingOperator
+    from server._access.signing import ActingOperator
     from server.configuration.roles import OperatorVerb
     from server.installation import Installation
 
@@ -99,13 +99,13 @@ def parse_duration_s(text: str) -> int:
 
 def acting_operator(at: Installation, named: str | None, verb: OperatorVerb) -> ActingOperator:
     """Identify the operator by key and check that their role allows `verb`."""
-    from server.admin.signing import acting_with_key
+    from server._access.signing import acting_with_key
 
     return acting_with_key(at, named, verb)
 
 
 async def sign_and_apply(who: ActingOperator, subject: str, /, **what: Any) -> bool:
     """Sign and apply an action. Return whether anything changed."""
-    from server.admin.apply_act import apply_signed_act
+    from server._repair.apply_act import apply_signed_act
 
     return await apply_signed_act(who.at, await who.signed(subject, **what))

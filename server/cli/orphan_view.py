@@ -9,11 +9,11 @@ from rich.console import RenderableType
 
 from execution.core._reviews.orphan import BY_HAND, OPTIONS, Orphan
 from execution.text.timestamps import format_age
+from server._permissions.operators import operators_with_role
 from server.agent_api.results import format_time
 from server.cli.output import render_fields, text_line
 from server.configuration.roles import OperatorRole
 from server.installation import Installation
-from server.operators import operators_with_role
 
 
 def orphan_review_json(orphan: Orphan, at: Installation, now: str | None) -> dict[str, Any]:

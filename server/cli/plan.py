@@ -55,7 +55,7 @@ def publish(
         given["content"] = _files.read_text(content, bytes_max=2 * CONTENT_BYTES_MAX)
 
     async def run_publish(at: Installation) -> Preview:
-        from server.admin import plans
+        from server._previews import plans
 
         return await plans.preview_publication(at, given, _preview_operator_name(at, operator))
 
@@ -77,7 +77,7 @@ def propose(
     given = _read_arguments_file(file, 'Write the arguments as {"name": value, …}.')
 
     async def run_propose(at: Installation) -> Preview:
-        from server.admin import plans
+        from server._previews import plans
 
         is_wrapped = intent.partition(".")[0] in at.catalog.servers
         grant = intent if is_wrapped or intent == "plan" else parse_intent(intent, at.config.settings.intent)
@@ -96,7 +96,7 @@ def withdraw(
     """Preview the withdrawal of an article (dry run)."""
 
     async def run_withdraw(at: Installation) -> Preview:
-        from server.admin import plans
+        from server._previews import plans
 
         return await plans.preview_withdrawal(at, command, _preview_operator_name(at, operator))
 
@@ -113,7 +113,7 @@ def repeat(
     """Preview a repeat of a finished command (dry run)."""
 
     async def run_repeat(at: Installation) -> Preview:
-        from server.admin import plans
+        from server._previews import plans
 
         return await plans.preview_repeat(at, command, _preview_operator_name(at, operator))
 
@@ -122,7 +122,7 @@ def repeat(
 
 def _preview_operator_name(at: Installation, operator: str | None) -> str:
     """Return the operator's journal name. A preview needs no key or role."""
-    from server.operators import named_operator
+    from server._permissions.operators import named_operator
 
     return f"operator:{named_operator(at.config.settings, operator)}"
 
@@ -132,7 +132,7 @@ def show(command: CommandArgument, home: HomeOption = None, as_json: JsonOption 
     """Show the plan stored when a command was accepted."""
 
     async def run_show(at: Installation) -> Preview:
-        from server.admin import plans
+        from server._previews import plans
 
         return await plans.preview_accepted_command(at, command)
 

@@ -255,9 +255,9 @@ def login(operator: OperatorOption = None, home: HomeOption = None, as_json: Jso
 
     The console must run on this machine. Whoever opens the link first gets your operator key, so do not share it.
     """
+    from server._permissions.operators import operator_with_key
     from server.configuration.loader import load_config
     from server.console.login_link import LINK_S, login_link
-    from server.operators import operator_with_key
 
     config, output = load_config(home), Output(as_json)
     key = operator_with_key(config, operator)

@@ -22,10 +22,10 @@ from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store._access import authority, token_replays
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
-from server.admin import tokens
-from server.admin._access import latest_renewal
-from server.admin._read_grants import check_drafts
-from server.admin.signing import ActingOperator
+from server._access import tokens
+from server._access.access import latest_renewal
+from server._access.read_grants import check_drafts
+from server._access.signing import ActingOperator
 from server.cli._up_servers import EVIDENCE, with_new_servers
 from server.cli.decisions import check_approvers, sign_and_record_decision
 from server.cli.errors import as_failure

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.admin.lookup import find_status
+from server._history.lookup import find_status
 from server.cli.options import (
     HomeOption,
     JsonOption,
@@ -43,7 +43,7 @@ def withdraw(
     """Unpublish an article, after approval. A later version can publish it again."""
 
     async def run_withdraw(at: Installation) -> None:
-        from server.admin import proposals
+        from server._repair import proposals
 
         async with acting_operator(at, operator, OperatorVerb.WITHDRAW).attempt(command, reason=reason) as by:
             accepted = await proposals.withdraw(at, command, operator=by, reason=reason)
@@ -63,7 +63,7 @@ def repeat(
     """Run a finished command again as a new command. The original command does not change."""
 
     async def run_repeat(at: Installation) -> None:
-        from server.admin import proposals
+        from server._repair import proposals
 
         async with acting_operator(at, operator, OperatorVerb.REPEAT).attempt(command, reason=reason) as by:
             accepted = await proposals.repeat_command(at, command, operator=by, reason=reason)

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from execution.store._approvals.pending import ReviewItem
     from execution.store.connection import Connection
     from execution.views.review_case import ReviewCase
-    from server.admin.signing import ActingOperator
+    from server._access.signing import ActingOperator
     from server.installation import Installation
 
 review = new_command_group("Resolve problems that need an operator's ruling.")
@@ -100,11 +100,11 @@ def show(
 ) -> None:
     """Show a review's evidence and available verdicts. Uses the journal's data unless you pass --look."""
     from execution.store._approvals import orphans
-    from server.admin.diff import load_comparisons
-    from server.admin.lookup import find_review
+    from server._approvals.diff import load_comparisons
+    from server._history.lookup import find_review
+    from server._permissions.operators import operators_with_role
     from server.cli import orphan_view
     from server.cli.review_view import render_review, review_json
-    from server.operators import operators_with_role
 
     async def run_show(at: Installation) -> None:
         question = await find_review(at, review_id)
@@ -156,7 +156,7 @@ def assign(
     """Assign or reassign a review to an operator."""
 
     async def run_assign(at: Installation) -> None:
-        from server.operators import named_operator
+        from server._permissions.operators import named_operator
 
         who = acting_operator(at, operator, OperatorVerb.REVIEW_ASSIGN)
         name = named_operator(at.config.settings, owner)
@@ -255,7 +255,7 @@ def _parse_review_kind(name: str | None) -> ReviewKind | None:
 async def _rule_one(review_id: str, verdict: Verdict, by: ActingOperator, reason: str, *, as_json: bool) -> None:
     from execution.core._decisions.duplicates import duplicates_as_facts
     from execution.core.states import ReviewKind, Verdict
-    from server.admin.lookup import find_review
+    from server._history.lookup import find_review
 
     await sign_and_apply(by, review_id, verdict=verdict, reason=reason)
     review = (await find_review(by.at, review_id)).review

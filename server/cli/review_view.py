@@ -12,8 +12,8 @@ from execution.admission.repeat import describe_proposer
 from execution.text.timestamps import format_age
 from execution.views.causes import causes_of
 from execution.views.review_case import LastLookup, ReviewCase, StepAttempts
-from server.admin.diff import FieldComparison
-from server.admin.event_text import format_value
+from server._approvals.diff import FieldComparison
+from server._history.event_text import format_value
 from server.agent_api.results import format_time
 from server.cli.output import render_fields, render_table, text_line
 

@@ -86,7 +86,7 @@ def revoke_any(
 
     async def run_revoke_any(at: Installation) -> None:
         from execution.store._access import authority
-        from server.admin.approvals import explain_refusals
+        from server._approvals.approvals import explain_refusals
 
         who, scope = acting_operator(at, operator, verb), await _resolve_scope(at, kind, name)
         by = await who.sign_and_record(authority.revocation_key(scope), reason=reason)
@@ -135,8 +135,8 @@ def reauthorize(
         raise CommandFailed("usage", "--for must be at most 7d.", "For example --for 12h.", ExitCode.USAGE)
 
     async def run_reauthorize(at: Installation) -> None:
-        from server.admin._reauthorize import reauthorize_command
-        from server.admin.lookup import saga_of
+        from server._history.lookup import saga_of
+        from server._repair.reauthorize import reauthorize_command
 
         who, saga = acting_operator(at, operator, OperatorVerb.REAUTHORIZE), await saga_of(at, command)
         root = saga.root
@@ -194,7 +194,7 @@ async def _resolve_scope(at: Installation, kind: RevocationKind, name: str) -> R
 
 def _scope_value(at: Installation, kind: RevocationKind, name: str) -> str:
     from capabilities.identifiers import is_id
-    from server.admin.tokens import agent_subject
+    from server._access.tokens import agent_subject
 
     match kind:
         case RevocationKind.TOKEN if not is_id(name, "tok"):
@@ -213,7 +213,7 @@ async def _scope_exists(at: Installation, kind: RevocationKind, scope: Revocatio
     """Whether the scope exists. Any token ID passes, because it may have been issued elsewhere and not used yet."""
     from capabilities.jwks import load_key_set
     from execution.store._access import authority
-    from server.admin.tokens import issued_log_file, read_issued_log
+    from server._access.tokens import issued_log_file, read_issued_log
 
     match kind:
         case RevocationKind.TOKEN:

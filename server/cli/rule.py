@@ -95,9 +95,9 @@ def add(
     For a connector, such as a database or a cluster, limit what the preview may show. A rule with --fact approves a
     call only if it names every fact that the call has, with --fact or --any.
     """
-    from server.admin._rule_facts import limits_from_options
-    from server.admin.approval_rules import add_rule
-    from server.admin.tokens import agent_subject
+    from server._access.tokens import agent_subject
+    from server._rules.facts import limits_from_options
+    from server._rules.rules import add_rule
 
     async def run_add(at: Installation) -> None:
         view = await add_rule(
@@ -134,7 +134,7 @@ def ls(
     as_json: JsonOption = False,
 ) -> None:
     """List approval rules and their usage."""
-    from server.admin.approval_rules import list_rules
+    from server._rules.rules import list_rules
 
     views = with_installation(home, lambda at: list_rules(at, ended=ended))
     parts = [part for view in views for part in (text_line(""), render_fields(view.rows()))][1:]
@@ -151,7 +151,7 @@ def revoke(
     as_json: JsonOption = False,
 ) -> None:
     """Revoke a rule. Its commands that are before their pivot then need a person's approval."""
-    from server.admin.approval_rules import revoke_rule
+    from server._rules.rules import revoke_rule
 
     view = with_installation(
         home, lambda at: revoke_rule(acting_operator(at, operator, OperatorVerb.RULE_REVOKE), name, reason)
@@ -172,7 +172,7 @@ def _parse_conditions(given: list[str]) -> dict[str, list[str]]:
 
 
 def _parse_folders(given: list[str]) -> dict[str, list[str]]:
-    from server.admin._rule_scope import ALL_PATHS
+    from server._rules.scope import ALL_PATHS
 
     folders: dict[str, list[str]] = {}
     for text in given:

@@ -19,7 +19,7 @@ from server.cli.version import version as version
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin.init_home import NewHome, WordPressAccount
+    from server._setup.init_home import NewHome, WordPressAccount
 
 _ReadDraftsOption = Annotated[
     bool | None,
@@ -64,7 +64,7 @@ def init(
     The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
     """
     from capabilities.identifiers import is_segment
-    from server.admin.init_home import check_unused, create_home
+    from server._setup.init_home import check_unused, create_home
     from server.cli.wordpress_setup import network_from_options, tested_account, with_drafts_choice
     from server.configuration.loader import _remember_home, database_from_environment, find_home
     from server.machine import SystemClock, UlidGenerator
@@ -104,7 +104,7 @@ def init(
 
 def create_bare_home(folder: Path) -> None:
     """Create a home without WordPress or the sandbox. Raises CommandFailed."""
-    from server.admin.init_home import create_home
+    from server._setup.init_home import create_home
     from server.cli._first_operator import chosen_first_operator
     from server.configuration.loader import _remember_home, database_from_environment
     from server.machine import SystemClock, UlidGenerator
@@ -135,7 +135,7 @@ def _intent_section(file: Path | None, settings: list[str]) -> str:
 
 @contextmanager
 def _explain_creation_errors(folder: Path) -> Iterator[None]:
-    from server.admin.init_home import HomeExists, HomeUnusable
+    from server._setup.init_home import HomeExists, HomeUnusable
 
     try:
         yield
@@ -200,7 +200,7 @@ def upgrade(
     Changes nothing, so the old release can keep running. Exits with 1 if this release cannot open the journal or cannot
     finish some commands.
     """
-    from server.admin.upgrade import check_upgrade
+    from server._setup.upgrade import check_upgrade
     from server.configuration.loader import load_config
 
     if not check:

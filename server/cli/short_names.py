@@ -24,7 +24,7 @@ def accepting_short_names(name: str, run: Callable[..., Any]) -> Callable[..., A
         for parameter, kind in _KINDS.items():
             typed = arguments.get(parameter)
             if isinstance(typed, str) and typed and not _FULL_ID.fullmatch(typed):
-                from server.admin.names import resolve_id
+                from server._history.names import resolve_id
 
                 work = partial(resolve_id, kind=kind, typed=typed, took_effect=name.endswith("withdraw"))
                 arguments[parameter] = with_installation(arguments["home"], work, urgent=True)

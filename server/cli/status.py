@@ -13,7 +13,7 @@ from rich.console import RenderableType
 
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
-from server.admin.lookup import find_status, saga_of
+from server._history.lookup import find_status, saga_of
 from server.cli.freeze import format_restrictions
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_home, with_installation
 from server.cli.output import Output, render_document, render_fields, render_table, text_line
@@ -51,7 +51,7 @@ def status(
     Exit codes: 5 needs review, 6 awaiting approval, 7 outcome unknown.
     """
 
-    from server.admin._read_log import find_read
+    from server._history.read_log import find_read
     from server.jobs.archive import archive_of_saga
 
     async def run_status(at: Installation) -> int:
@@ -153,7 +153,7 @@ def list_commands(
 
             Output(as_json).show(*await article_listing(at, site, limit))
             return
-        from server.admin.freezes import active_freezes
+        from server._access.freezes import active_freezes
         from server.cli.ls_view import COLUMNS, command_rows, matching_commands, pending_listing
 
         principal = None if agent is None else f"agent:{agent.removeprefix('agent:')}"
@@ -183,7 +183,7 @@ def journal(
     as_json: JsonOption = False,
 ) -> None:
     """Show a command's event history. Use --json for all events and fields."""
-    from server.admin.event_text import event_summary, is_displayed
+    from server._history.event_text import event_summary, is_displayed
     from server.agent_api.results import format_time
     from server.jobs.archive import load_saga_events
 
@@ -352,7 +352,7 @@ def _problem_and_warning_lines(view: CommandView) -> list[str]:
 
 
 async def _blocking_restrictions(at: Installation, view: CommandView) -> tuple[Restriction, ...]:
-    from server.admin.freezes import restrictions_blocking
+    from server._access.freezes import restrictions_blocking
 
     return await restrictions_blocking(at, await saga_of(at, view.command_id))
 
@@ -363,7 +363,7 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
         review = view.reviews[0]
         return f"Run `remit review show {review.review_id}`, then choose a verdict: {', '.join(review.verdicts)}."
     if "HELD" in view.blockers and stops:
-        from server.admin.freezes import lift_command
+        from server._access.freezes import lift_command
 
         return f"To let the command continue, run {', '.join(f'`{lift_command(each.scope)}`' for each in stops)}."
     if "HELD" in view.blockers:

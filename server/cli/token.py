@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from execution.text.timestamps import format_timestamp
-from server.admin.client_config import (
+from server._clients.config import (
     FILES,
     HEADERLESS,
     TOKEN_VARIABLE,
@@ -55,8 +55,8 @@ if TYPE_CHECKING:
     from capabilities.issuer import DecisionRecord, TokenRequest
     from capabilities.token import Claims
     from execution.store.connection import Connection
-    from server.admin.signing import ActingOperator
-    from server.admin.tokens import DecisionScope
+    from server._access.signing import ActingOperator
+    from server._access.tokens import DecisionScope
     from server.installation import Installation
 
 RENEW_BEFORE_S: Final = 120
@@ -149,8 +149,8 @@ def issue(
     brief: _BriefOption = None,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
-    from server.admin._read_grants import read_scopes
-    from server.admin.tokens import DecisionScope, allowed_intents
+    from server._access.read_grants import read_scopes
+    from server._access.tokens import DecisionScope, allowed_intents
 
     if watch and out is None and host is None:
         raise CommandFailed("usage", "--watch needs a token file to renew.", "Add --out FILE.", ExitCode.USAGE)
@@ -199,7 +199,7 @@ def _check_query_only(query_only: bool, any_query: bool, others: dict[str, bool]
 
 def install_target(host: McpHost | None, install: bool, file: Path | None) -> Path | None:
     """Return the client's file that --install or --install-in selects. Raises CommandFailed."""
-    from server.admin.client_files import config_file_of
+    from server._clients.files import config_file_of
 
     if not install and file is None:
         return None
@@ -272,7 +272,7 @@ class TokenOutput:
             output.show(data, render_document(data | told))
 
     def _show_configuration(self, at: Installation, host: McpHost, data: dict[str, Any]) -> None:
-        from server.admin.client_files import install
+        from server._clients.files import install
         from server.configuration.loader import own_command
 
         assert self.out is not None, "a client configuration needs a token file"
@@ -337,7 +337,7 @@ async def _issue_token(
     watch: bool,
     who: ActingOperator,
 ) -> None:
-    from server.admin import tokens as issuing
+    from server._access import tokens as issuing
 
     shown = shown.validated(at, wanted.agent)
     issuing.issuer_of(at)  # fail before opening a decision if there is no issuer key
@@ -398,7 +398,7 @@ def renewal_delay_s(ttl_s: int) -> float:
 
 def check_agent(decision: DecisionRecord, agent: str) -> None:
     """Check that the decision belongs to this agent, because its tokens always carry the decision's agent."""
-    from server.admin.tokens import agent_subject
+    from server._access.tokens import agent_subject
 
     if decision.agent != agent_subject(agent):
         bare = decision.agent.removeprefix("agent:")
@@ -419,8 +419,8 @@ def _token_request(
     at: Installation, decision: DecisionRecord, wanted: DecisionScope, limits: dict[str, Any]
 ) -> TokenRequest:
     from capabilities.issuer import TokenRequest
-    from server.admin import tokens as issuing
-    from server.admin._read_grants import check_drafts, reads_within
+    from server._access import tokens as issuing
+    from server._access.read_grants import check_drafts, reads_within
 
     check_drafts(decision, wanted.read_scopes)
     narrowed = issuing.resource_patterns(at, wanted) if wanted.sites or wanted.objects else None
@@ -506,7 +506,7 @@ def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List the tokens issued from this home, newest first."""
     from capabilities.revocation import scopes_from_claims
     from execution.store._access import authority
-    from server.admin.tokens import issued_log_file, read_issued_log
+    from server._access.tokens import issued_log_file, read_issued_log
     from server.agent_api.records import token_refusal
 
     async def run_list_tokens(at: Installation) -> None:

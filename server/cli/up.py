@@ -19,7 +19,7 @@ from _remit import _platform
 from capabilities.errors import KeyFileError
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
-from server.admin.client_config import (
+from server._clients.config import (
     FILES,
     ConnectionMode,
     GatewayConnection,
@@ -100,7 +100,7 @@ def up(
 
     With --url, a team shares this server. Everyone then signs in for their own agents, on one port behind a TLS proxy.
     """
-    from server.admin._read_grants import read_scopes
+    from server._access.read_grants import read_scopes
     from server.configuration.loader import load_config
 
     _check_decision_options(decision, new=new_decision)
@@ -185,14 +185,14 @@ class _UpCommand:
 
         config = load_config(self.home)
         if config.settings.team.is_shared and (self.allow_rules or self.no_rules) and not self.was_running:
-            from server.admin._role_changes import set_team_rules
+            from server._people.role_changes import set_team_rules
 
             set_team_rules(config.home, "all" if self.allow_rules else "none")
             self.output.note("Saved the choice of rules for everyone's agents, as [team] rules in remit.toml.")
 
     async def start_or_join(self, at: Installation) -> bool:
         """Serve until stopped, or apply the options to a running `remit up`. Return True to start again."""
-        from server.admin.tokens import DecisionScope
+        from server._access.tokens import DecisionScope
 
         session = self._session(at)
         with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
@@ -220,7 +220,7 @@ class _UpCommand:
             await session.join(running_agent, self.decision, new=self.new_decision, days=self.days)
 
     def _session(self, at: Installation) -> UpSession:
-        from server.admin.tokens import issuer_of
+        from server._access.tokens import issuer_of
         from server.cli._up_servers import RestartRequests
         from server.cli.renewal import TokenRenewal
         from server.configuration.loader import _remember_home
@@ -255,7 +255,7 @@ def _record_start(config: Config, lock: IO[str], agent: str, options: list[str])
 
 
 def _migrate_journal_if_needed(home: Path | None, output: Output) -> None:
-    from server.admin._auto_migration import migrate_if_needed
+    from server._setup.auto_migration import migrate_if_needed
     from server.configuration.loader import load_config
 
     if backup := migrate_if_needed(load_config(home)):
@@ -476,7 +476,7 @@ class UpSession:
 
     def _describe_reads(self, decision: DecisionRecord) -> str:
         """Say what the agent can read, or how to let it."""
-        from server.admin._read_grants import describe_reads, offered_reads
+        from server._access.read_grants import describe_reads, offered_reads
 
         offered = offered_reads(self.at.catalog, decision.permissions, self.renewal.read_scopes)
         if not offered:
@@ -500,7 +500,7 @@ class UpSession:
 
     def client(self) -> tuple[dict[str, Any], list[str]]:
         """Print or install the client's configuration. Return the JSON fields and the next steps."""
-        from server.admin.client_files import install
+        from server._clients.files import install
         from server.configuration.loader import own_command
 
         if self.host is None and self.at.config.settings.team.is_shared:

@@ -20,7 +20,7 @@ from rich.console import Console, Group
 from rich.live import Live
 
 from execution.text.invisible_chars import escape_invisible
-from server.admin.lookup import find_status
+from server._history.lookup import find_status
 from server.cli.options import HomeOption, JsonOption, parse_duration_s, with_installation
 from server.cli.output import render_fields, render_table, text_line
 from server.cli.status import describe_wait, exit_code, render_steps
@@ -134,7 +134,7 @@ async def _catch_up(follower: JournalFollower, tell: Callable[[JournalEntry], No
 
 def _event_collector(recent: deque[JournalEntry]) -> Callable[[JournalEntry], None]:
     """Return a callback that collects displayable events in `recent`."""
-    from server.admin.event_text import is_displayed
+    from server._history.event_text import is_displayed
 
     def collect_event(entry: JournalEntry) -> None:
         if is_displayed(entry.event):
@@ -158,7 +158,7 @@ def _exit_code(view: CommandView) -> int:
 
 
 def _event_printer(*, as_json: bool, named: bool) -> Callable[[JournalEntry], None]:
-    from server.admin.event_text import event_summary, is_displayed
+    from server._history.event_text import event_summary, is_displayed
     from server.agent_api.results import format_time
 
     def print_event_as_json(entry: JournalEntry) -> None:
@@ -194,7 +194,7 @@ def _print_ending(view: CommandView, code: int, *, as_json: bool, drawn: bool) -
 
 
 def _render_live_view(view: CommandView, recent: deque[JournalEntry]) -> Group:
-    from server.admin.event_text import event_summary
+    from server._history.event_text import event_summary
     from server.agent_api.results import format_time
 
     waiting = view.waiting_for

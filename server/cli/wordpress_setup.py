@@ -20,7 +20,7 @@ from adapters.wordpress.diagnostics import LOGIN_ADVICE
 from execution.core.quiescence import Bounds
 from execution.ports import Severity, Symptom
 from execution.views.causes import explain_transport_error
-from server.admin.init_home import WordPressAccount
+from server._setup.init_home import WordPressAccount
 from server.cli.output import Output, on_terminal
 from server.configuration.loader import SECRET_BYTES_MAX
 from server.exits import CommandFailed, ExitCode

@@ -16,16 +16,16 @@ from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
 from execution.store._access import authority
 from execution.store._commands.acts import OperatorAct
-from server.admin import tokens
-from server.admin._access import RENEWS, AgentAccess, agents_access, renewal_decision
-from server.admin._read_grants import describe_reads
-from server.admin.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._access import tokens
+from server._access.access import RENEWS, AgentAccess, agents_access, renewal_decision
+from server._access.read_grants import describe_reads
+from server._access.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._permissions.operators import approvers_within, check_others_approve, operators_with_role
 from server.configuration.policy import lowest_risk_minimum
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.consent import DAYS_MAX, DRAFTS_MAX, PROPOSALS_MAX, _integer_field
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
-from server.operators import approvers_within, check_others_approve, operators_with_role
 
 
 class AccessPages:

@@ -11,9 +11,9 @@ from starlette.responses import Response
 
 from execution.core._calls.changes import Change
 from execution.store._commands import registry
-from server.admin import approvals
-from server.admin._all_changes import as_csv, cut_values_note, fields_of, load_all_changes, matching
-from server.admin.lookup import find_status
+from server._approvals import approvals
+from server._approvals.all_changes import as_csv, cut_values_note, fields_of, load_all_changes, matching
+from server._history.lookup import find_status
 from server.console._export import _download_response
 from server.console._field_tables import GRID_COLUMNS_MAX, Cell, FieldTable, ObjectDiff
 from server.console.rendering import OperatorRequest, render_page

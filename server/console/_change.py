@@ -12,8 +12,8 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from execution.text.invisible_chars import escape_invisible
-from server.admin._argument_layout import ArgumentBlock, argument_blocks
-from server.admin.diff import CONTINUED
+from server._approvals.argument_layout import ArgumentBlock, argument_blocks
+from server._approvals.diff import CONTINUED
 from server.console._field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
 from server.console.word_diff import DiffSpan, diff_spans
 

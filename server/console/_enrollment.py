@@ -20,12 +20,12 @@ from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
 from execution.store._access import invitations
 from execution.text.timestamps import format_timestamp
-from server.admin._operator_config import add_passkey, is_writable, require_passkey
+from server._people.operator_config import add_passkey, is_writable, require_passkey
+from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER, known_operators
 from server.configuration.loader import Config
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
 from server.installation import Installation
-from server.operators import KEY_SUFFIX, KEYS_FOLDER, known_operators
 
 ENROLL_DOMAIN: Final = b"remit-enroll-v1\x00"
 _UNUSABLE: Final = "invitation_expired", "This invitation was already used or has expired. Ask for a new link."

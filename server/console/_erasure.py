@@ -14,10 +14,10 @@ from execution.core.command import SagaState
 from execution.store._commands.acts import OperatorAct
 from execution.store._commands.saved_values import saved_at_ms
 from execution.store._maintenance.diagnostics import truncate_wal
-from server.admin._command_erasure import erasable_documents, erase_command
-from server.admin.approvals import explain_refusals
-from server.admin.lookup import saga_of
-from server.admin.signing import recording_act
+from server._access.signing import recording_act
+from server._approvals.approvals import explain_refusals
+from server._history.lookup import saga_of
+from server._repair.command_erasure import erasable_documents, erase_command
 from server.installation import Installation
 
 

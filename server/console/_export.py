@@ -7,7 +7,7 @@ import json
 
 from starlette.responses import Response
 
-from server.admin._approval_export import approval_rows, as_csv
+from server._history.approval_export import approval_rows, as_csv
 from server.console.rendering import OperatorRequest
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from server.admin.diff import CONTINUED
+from server._approvals.diff import CONTINUED
 from server.console.word_diff import DiffSpan, diff_spans
 
 GRID_COLUMNS_MAX: Final = 6

@@ -22,10 +22,10 @@ from execution.store._objects import name_index
 from execution.store.connection import Connection
 from execution.views._jobs import find_jobs, kinds_of_plan
 from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
-from server.admin._change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes
+from server._history.change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes
+from server._permissions.operators import approvers_for
 from server.console._undo import undo_offer
 from server.console.rendering import OperatorRequest, render_page
-from server.operators import approvers_for
 
 JOBS_MAX: Final = 30
 CHANGES_MAX: Final = 20

@@ -17,9 +17,9 @@ from execution.policy.restrictions import ITSELF
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals.attention import WaitingRequest, versions_of
-from server.admin import approvals
-from server.admin._access import agents_access
-from server.admin._server_problems import server_problems
+from server._access.access import agents_access
+from server._approvals import approvals
+from server._setup.server_problems import server_problems
 from server.console._loosening import load_loosening
 from server.console._overlap import earlier_conflicts
 from server.console._queue import queue_items

@@ -7,8 +7,8 @@ from contextlib import suppress
 
 from execution.core._calls.all_changes import unpack
 from execution.views._change_lists import signed_changes
-from server.admin import approvals
-from server.admin._all_changes import signed_results
+from server._approvals import approvals
+from server._approvals.all_changes import signed_results
 from server.exits import CommandFailed
 from server.installation import Installation
 

@@ -9,9 +9,9 @@ from execution.core._person import responsible_person
 from execution.core._plans.groups import is_group, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.states import Blocker
-from server.admin.approvals import explain_refusals
-from server.admin.lookup import saga_of
-from server.admin.signing import OPERATOR
+from server._access.signing import OPERATOR
+from server._approvals.approvals import explain_refusals
+from server._history.lookup import saga_of
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 

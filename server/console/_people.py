@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from starlette.responses import Response
 
-from server.admin._team.directory import list_people
-from server.admin._team.self_approval import describe_policy
+from server._people.directory import list_people
+from server._people.self_approval import describe_policy
 from server.console.rendering import OperatorRequest, render_page
 
 

@@ -21,11 +21,11 @@ from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
 from execution.store._commands import acts, artifacts
 from execution.store.connection import Connection
-from server.admin.signing import recording_act, unsigned_act, verify_act
+from server._access.signing import recording_act, unsigned_act, verify_act
+from server._permissions.operators import operators_with_role
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
-from server.operators import operators_with_role
 from server.transport.forms import BadForm, read_body
 
 FOLDER: Final = "pictures/"

@@ -19,14 +19,14 @@ from execution.core._calls.undo import undoes
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.views.status import approval_view
-from server.admin import approvals
-from server.admin._approval_request import missing_diff_note
-from server.admin._call_summary import summarize_call
-from server.admin._plan_screen import PlanApprovalScreen
-from server.admin._recheck import is_outdated, recheck_selection
-from server.admin._revisions import compare_with_rejected
-from server.admin._selection import Selection
-from server.admin.signing import OPERATOR
+from server._access.signing import OPERATOR
+from server._approvals import approvals
+from server._approvals.call_summary import summarize_call
+from server._approvals.plan_screen import PlanApprovalScreen
+from server._approvals.recheck import is_outdated, recheck_selection
+from server._approvals.request import missing_diff_note
+from server._approvals.revisions import compare_with_rejected
+from server._approvals.selection import Selection
 from server.console._change import Change, change_of
 from server.console._visibility import can_see, without_hidden_commands
 from server.console.pending import load_attention

@@ -13,9 +13,9 @@ from capabilities.keys import ACT_DOMAIN
 from execution.core.states import RejectionReason
 from execution.policy.signed_acts import act_statement
 from execution.store._commands.acts import OperatorAct
-from server.admin.apply_act import apply_signed_act
-from server.admin.lookup import find_status
-from server.admin.signing import unsigned_act
+from server._access.signing import unsigned_act
+from server._history.lookup import find_status
+from server._repair.apply_act import apply_signed_act
 from server.configuration.roles import OperatorVerb
 from server.console._queue import selected_views
 from server.console.rendering import OperatorRequest, render_page

@@ -19,9 +19,10 @@ from execution.core._calls.tools import intent_name
 from execution.policy import signed_acts
 from execution.policy.approval_rules import ADD, ApprovalRule, RuleState, RuleUsage, parse_rules
 from execution.store._commands.acts import OperatorAct
-from server.admin import approval_rules, approvals
-from server.admin._similar_calls import similar_calls
-from server.admin.signing import unsigned_act, verify_act
+from server._access.signing import unsigned_act, verify_act
+from server._approvals import approvals
+from server._rules import rules as approval_rules
+from server._rules.similar_calls import similar_calls
 from server.configuration.roles import OperatorVerb
 from server.console import signing
 from server.console.consent import DRAFTS_MAX, _integer_field

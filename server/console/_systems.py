@@ -11,7 +11,7 @@ from starlette.responses import Response
 from execution.catalog import ServerTool, ToolServer
 from execution.store._fleet import workers
 from execution.store._fleet.server_checks import ServerCheck
-from server.admin._server_problems import ServerProblem, current_checks, server_problems
+from server._setup.server_problems import ServerProblem, current_checks, server_problems
 from server.console._inbox import active_restrictions, load_views
 from server.console.health import SystemHealth, systems_health
 from server.console.rendering import OperatorRequest, render_page

@@ -12,16 +12,16 @@ from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
-from server.admin._undo import start_undo, undo_obstacle
-from server.admin.approvals import load_last_request
-from server.admin.lookup import saga_of
-from server.admin.signing import OPERATOR
+from server._access.signing import OPERATOR
+from server._approvals.approvals import load_last_request
+from server._history.lookup import saga_of
+from server._permissions.operators import approvers_for
+from server._repair.undo import start_undo, undo_obstacle
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console._change import Change
 from server.console._queue import change_shown
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed, ExitCode
-from server.operators import approvers_for
 
 _PREVIEW_WAIT_S: Final = 5.0
 _POLL_S: Final = 0.05

@@ -15,7 +15,7 @@ from starlette.routing import compile_path
 from execution.store._approvals import pending
 from execution.store._commands import registry
 from execution.store.connection import Connection
-from server.admin.approvals import RequestScreen
+from server._approvals.approvals import RequestScreen
 from server.configuration.roles import OperatorRole
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed

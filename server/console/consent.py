@@ -28,16 +28,16 @@ from execution.policy import signed_acts
 from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store._commands.acts import OperatorAct
-from server.admin import _own_agents, connectors, tokens
-from server.admin._read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
-from server.admin.connectors import Consent, ConsentRequest
-from server.admin.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._access import connectors, own_agents, tokens
+from server._access.connectors import Consent, ConsentRequest
+from server._access.read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
+from server._access.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._permissions.operators import approvers_within, check_others_approve, check_role, known_operators
 from server.configuration.policy import risk_minimum_of
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed, ExitCode
 from server.machine import new_secret
-from server.operators import approvers_within, check_others_approve, check_role, known_operators
 
 DRAFTS_MAX: Final = 100
 DAYS_MAX: Final = 365
@@ -47,8 +47,8 @@ TOKENS_PER_LIFETIME: Final = 3
 EXCHANGE_S: Final = 60
 """The least time that a client has to exchange its code."""
 _OWN_AGENT_TERMS: Final = {
-    "days": str(_own_agents.DAYS),
-    "proposals": str(_own_agents.PROPOSALS),
+    "days": str(own_agents.DAYS),
+    "proposals": str(own_agents.PROPOSALS),
     "reads": "on",
     "unpublish": "on",
 }
@@ -89,7 +89,7 @@ class ConsentPages:
         client, personal = _validated_client(visit, request), _is_own_agent(visit)
         grants = [grant for grant in _available_grants(visit) if "/".join(grant) in form]
         if personal:
-            agent, form = _own_agents.agent_name(visit.operator, client["name"]), _OWN_AGENT_TERMS
+            agent, form = own_agents.agent_name(visit.operator, client["name"]), _OWN_AGENT_TERMS
         decision = _consent_decision(visit, agent, grants, form, personal=personal)
         code = f"{decision.decision_id}.{new_secret()}"
         consent = Consent(
@@ -164,10 +164,10 @@ def _own_agent_page(visit: OperatorRequest, client: Mapping[str, Any]) -> Respon
         "consent_own.html",
         visit,
         **client,
-        agent=_own_agents.agent_name(visit.operator, client["name"]),
+        agent=own_agents.agent_name(visit.operator, client["name"]),
         grants=_available_grants(visit),
-        days=_own_agents.DAYS,
-        proposals=_own_agents.PROPOSALS,
+        days=own_agents.DAYS,
+        proposals=own_agents.PROPOSALS,
         may_customize=_is_issuer(visit),
     )
 
@@ -176,7 +176,7 @@ async def _unsigned_consent(visit: OperatorRequest, agent: str, decision: author
     verb, what = OperatorVerb.DECISION_OPEN, tokens.signed_decision_fields(decision)
     if _is_issuer(visit):
         return await unsigned_act(visit.at, visit.operator, verb, agent, act_id=decision.decision_id, **what)
-    _own_agents.check_agent_name(visit.at.config.settings, visit.operator, agent)
+    own_agents.check_agent_name(visit.at.config.settings, visit.operator, agent)
     return OperatorAct(
         act_id=decision.decision_id,
         verb=verb,
@@ -220,7 +220,7 @@ def _validated_client(visit: OperatorRequest, request: ConsentRequest) -> dict[s
 
 
 def _available_grants(visit: OperatorRequest) -> list[tuple[str, str]]:
-    return _own_agents.own_grants(visit.at.config.settings, visit.operator)
+    return own_agents.own_grants(visit.at.config.settings, visit.operator)
 
 
 def _consent_decision(

@@ -15,8 +15,8 @@ from capabilities import base64url
 from capabilities._passkeys import PREFIX, Passkey
 from capabilities.keys import LOGIN_DOMAIN, is_login_signed_by
 from execution.ports import Clock
+from server._permissions.operators import known_operators
 from server.configuration.settings import Settings
-from server.operators import known_operators
 
 _FLAGS_OFFSET: Final = 32
 _USER_VERIFIED: Final = 0x04

@@ -29,21 +29,22 @@ from execution.views._cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
+from server._access.freezes import describe_scope, restrictions_blocking
+from server._access.signing import OPERATOR, act_json
+from server._approvals import approvals
+from server._approvals.diff import GONE, edited_fields, read_text
+from server._approvals.live_article import live_article
+from server._approvals.notes import approval_notes
+from server._approvals.recheck import recheck_diff
+from server._approvals.revisions import RevisionComparison, compare_with_rejected
+from server._history.event_text import format_value
+from server._history.lookup import find_review, find_status
+from server._history.names import workflows_named
+from server._history.read_log import describe_retention, recent_reads
 from server._permissions.approving import possible_approvers
-from server.admin import approvals
-from server.admin._approval_notes import approval_notes
-from server.admin._live_article import live_article
-from server.admin._read_log import describe_retention, recent_reads
-from server.admin._recheck import recheck_diff
-from server.admin._revisions import RevisionComparison, compare_with_rejected
-from server.admin._similar_calls import similar_calls
-from server.admin.apply_act import freeze_scopes
-from server.admin.diff import GONE, edited_fields, read_text
-from server.admin.event_text import format_value
-from server.admin.freezes import describe_scope, restrictions_blocking
-from server.admin.lookup import find_review, find_status
-from server.admin.names import workflows_named
-from server.admin.signing import OPERATOR, act_json
+from server._permissions.operators import approvers_for, known_operators
+from server._repair.apply_act import freeze_scopes
+from server._rules.similar_calls import similar_calls
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console import signing
 from server.console._erasure import stored_values
@@ -65,7 +66,6 @@ from server.console.word_diff import DiffPassage, word_diff
 from server.console.wording import STATES, review_summary
 from server.exits import CommandFailed
 from server.jobs.archive import load_saga_events
-from server.operators import approvers_for, known_operators
 
 LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100

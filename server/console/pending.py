@@ -17,12 +17,12 @@ from execution.store._approvals.readiness import stuck_jobs
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
+from server._access.signing import OPERATOR
 from server._permissions.approving import possible_approvers
-from server.admin.signing import OPERATOR
+from server._permissions.operators import approvers_for
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.jobs.digest import ALIKE_SHOWN
-from server.operators import approvers_for
 
 LISTED_MAX: Final = 100
 OVERDUE_MS: Final = 60_000

@@ -16,8 +16,8 @@ from starlette.responses import HTMLResponse, Response
 
 from execution.store._commands import artifacts
 from execution.text.invisible_chars import escape_invisible
-from server.admin import approvals
-from server.admin.diff import collapse_whitespace
+from server._approvals import approvals
+from server._approvals.diff import collapse_whitespace
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 

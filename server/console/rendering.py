@@ -19,9 +19,9 @@ from execution.core._person import agent_with_person, person_of, requester_of, u
 from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
-from server.admin._call_summary import summarize_call
-from server.admin._viewer import Viewer
-from server.admin.event_text import event_summary
+from server._approvals.call_summary import summarize_call
+from server._history.event_text import event_summary
+from server._permissions.viewer import Viewer
 from server.console import _times, wording
 from server.console._call_tables import with_tables
 from server.console.sessions import ConsoleSession

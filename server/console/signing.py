@@ -1,7 +1,7 @@
 """Handles operator actions in the console.
 
 A form prepares the action, a confirmation page shows the exact text to sign, the browser signs it, and
-`server.admin.apply_act` applies it. An approval is signed on the proposal's own page, where at high risk the operator
+`server._repair.apply_act` applies it. An approval is signed on the proposal's own page, where at high risk the operator
 first types a short code. For a rejection, the browser signs the confirmation page's text without leaving the proposal.
 """
 
@@ -22,11 +22,12 @@ from execution.policy import signed_acts
 from execution.store._commands.acts import OperatorAct
 from execution.views._cancellation import describe_cancellation
 from execution.views.review_case import load_review_case
-from server.admin import approvals
-from server.admin.apply_act import apply_signed_act, start_withdrawal
-from server.admin.freezes import describe_scope
-from server.admin.lookup import find_review, find_status
-from server.admin.signing import OPERATOR, next_act_time_ms, unsigned_act
+from server._access.freezes import describe_scope
+from server._access.signing import OPERATOR, next_act_time_ms, unsigned_act
+from server._approvals import approvals
+from server._history.lookup import find_review, find_status
+from server._permissions.operators import named_operator
+from server._repair.apply_act import apply_signed_act, start_withdrawal
 from server.configuration.roles import OperatorVerb
 from server.console._erasure import erase_signed
 from server.console._queue import next_page
@@ -34,7 +35,6 @@ from server.console._rulings import answers_of, ruling_consequence
 from server.console.rendering import OperatorRequest, render_page
 from server.console.wording import quoted_title
 from server.exits import CommandFailed, ExitCode
-from server.operators import named_operator
 
 NO_REASON: Final = "No reason given"
 

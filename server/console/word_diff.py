@@ -13,8 +13,8 @@ from difflib import Match, SequenceMatcher
 from itertools import groupby, takewhile
 from typing import Final, Literal, NamedTuple
 
-from server.admin.diff import collapse_whitespace
-from server.admin.html_text import readable_lines
+from server._approvals.diff import collapse_whitespace
+from server._approvals.html_text import readable_lines
 
 COMPARISONS_MAX: Final = 3_000_000
 CONTEXT_LINES: Final = 1

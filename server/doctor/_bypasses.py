@@ -14,18 +14,18 @@ from typing import Final
 
 from _remit import _files, _hide_home
 from execution.ports import Severity, Symptom
-from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
-from server.admin._database_files import sqlite_files
-from server.admin._moved_entries import Connection, MovedEntries, wrapped_connections, wrapped_systems
-from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
+from server._clients.config import McpHost
+from server._clients.files import config_file_of
+from server._clients.moved_entries import Connection, MovedEntries, wrapped_connections, wrapped_systems
+from server._clients.servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
+from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER
+from server._setup.database_files import sqlite_files
 from server.configuration._isolation import Isolation, isolated_home
 from server.configuration.loader import Config, ConfigError
 from server.configuration.roles import OperatorRole
 from server.doctor._kubeconfigs import KUBECONFIG_READABLE, check_kubeconfigs, check_own_kubeconfigs
 from server.exits import CommandFailed
 from server.intents.places import known_secret_sources
-from server.operators import KEY_SUFFIX, KEYS_FOLDER
 
 WAYS: Final = {
     "direct_entry": "the client's own entry for a wrapped server",

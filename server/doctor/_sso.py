@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from adapters._openid import ProviderError
 from execution.ports import Severity, Symptom
+from server._people.operator_config import is_writable
 from server._sso.provider import connect, sso_of
 from server._sso.report import describe_linked_people
 from server._sso.unrecognized import unlinked_people
-from server.admin._operator_config import is_writable
 from server.configuration._sso.access import system_names
 from server.configuration._sso.memberships import Standing
 from server.configuration.loader import Config, ConfigError

@@ -8,10 +8,10 @@ from execution.ports import Severity, Symptom
 from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store.connection import Connection
-from server.admin.tokens import is_signed
+from server._access.tokens import is_signed
+from server._permissions.operators import known_operators
 from server.configuration.roles import OperatorVerb
 from server.installation import Installation
-from server.operators import known_operators
 
 LOOKED_AT_MAX: Final = 1_000
 NAMED_MAX: Final = 5

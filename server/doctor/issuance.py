@@ -6,7 +6,7 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 from execution.store._access import authority
-from server.admin.tokens import ISSUED_LINES_MAX, issued_log_file, read_issued_log
+from server._access.tokens import ISSUED_LINES_MAX, issued_log_file, read_issued_log
 from server.configuration.home_role import has_role
 from server.installation import Installation
 

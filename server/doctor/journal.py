@@ -22,13 +22,13 @@ from execution.store.errors import StoreError, StoreUnusable
 from execution.store.incarnation import has_changed
 from execution.store.opening import HEAD
 from execution.text.timestamps import format_age
-from server.admin.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
-from server.admin.upgrade import format_counts
+from server._access.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
+from server._permissions.operators import known_operators
+from server._setup.upgrade import format_counts
 from server.doctor.open_files import FileHolder, processes_holding
 from server.doctor.report import FROZEN
 from server.installation import Installation
 from server.jobs.archive import archive_folder
-from server.operators import known_operators
 
 FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0

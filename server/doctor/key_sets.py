@@ -14,11 +14,11 @@ from execution.ports import Severity, Symptom
 from execution.store._commands import acts, journal
 from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
-from server.admin.key_rotation import key_set_digest
+from server._access.key_rotation import key_set_digest
+from server._permissions.operators import known_operators
 from server.agent_api.results import format_time
 from server.configuration.roles import OperatorVerb
 from server.installation import Installation
-from server.operators import known_operators
 
 ACCEPTED_MAX: Final = 10_000
 """How many of the most recent acceptances are checked."""

@@ -41,8 +41,8 @@ from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from execution.admin.operations import OperationRefused
 from execution.store._access import authority, refresh_rotations, refresh_tokens
 from execution.store.connection import Connection
-from server.admin import _own_agents, connectors, tokens
-from server.admin.connectors import ClientRegistration, ConsentRequest, principal_of, sha256
+from server._access import connectors, own_agents, tokens
+from server._access.connectors import ClientRegistration, ConsentRequest, principal_of, sha256
 from server.agent_api.records import token_refusal
 from server.configuration.loader import ConfigError
 from server.installation import Installation
@@ -271,7 +271,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         rotation = await self._at.store.read(
             lambda conn: refresh_rotations.current_after(conn, decision.dec, sha256(grant.token), since_ms=since_ms)
         )
-        if rotation is None and self._settings.connectors.refresh_grace_s and _own_agents.is_personal(decision):
+        if rotation is None and self._settings.connectors.refresh_grace_s and own_agents.is_personal(decision):
             rotation = await self._at.store.read(
                 lambda conn: refresh_rotations.unused_successor(conn, decision.dec, sha256(grant.token))
             )
@@ -307,11 +307,11 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         section, issuer = self._settings.connectors, self._settings.issuer
         assert issuer is not None, "the endpoint checks for an issuer key"
         limits = {"ttl_s": issuer.token_ttl_s, "uses": section.uses, "open_commands_max": section.open}
-        if not _own_agents.is_personal(decision):
+        if not own_agents.is_personal(decision):
             return tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
-        limits |= {"uses": _own_agents.USES_PER_TOKEN, "open_commands_max": _own_agents.OPEN_COMMANDS_MAX}
+        limits |= {"uses": own_agents.USES_PER_TOKEN, "open_commands_max": own_agents.OPEN_COMMANDS_MAX}
         request = tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
-        return _own_agents.with_team_terms(self._settings, request)
+        return own_agents.with_team_terms(self._settings, request)
 
     async def _end_after_reuse(self, decision_id: str) -> None:
         """End the connector's access, and hold its unfinished commands for an operator to resume or cancel."""

@@ -22,7 +22,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Message
 
-from server.admin import tokens
+from server._access import tokens
 from server.configuration.loader import load_config
 from server.installation import Installation
 from server.transport._overdue_sign_on import SignOnOverdue

@@ -31,7 +31,7 @@ from capabilities.narrowing import narrow_request
 from capabilities.strict_json import StrictJsonError
 from execution.store._access import authority
 from execution.store.errors import StoreError
-from server.admin import tokens
+from server._access import tokens
 from server.agent_api.errors import Refusal
 from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.settings import ClientSection

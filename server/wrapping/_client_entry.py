@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from _remit import _files
-from server.admin._client_servers import ClientEntry, ClientFile, _list_at
-from server.admin._moved_entries import Connection
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.moved_entries import Connection
+from server._clients.servers import ClientEntry, ClientFile, _list_at
 from server.configuration.loader import _variable_or_none
 from server.exits import CommandFailed
 from server.wrapping._client_roots import SEND_ROOTS

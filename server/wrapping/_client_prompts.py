@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from server.admin._client_edits import AddedSetting, is_present
-from server.admin._client_servers import ClientEntry, ClientFile
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.edits import AddedSetting, is_present
+from server._clients.servers import ClientEntry, ClientFile
 from server.exits import CommandFailed
 from server.wrapping._client_settings import claude_code, opencode
 from server.wrapping._client_settings.model import ANY_REMIT_TOOL, Search, identifier

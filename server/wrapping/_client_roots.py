@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
 from server.exits import CommandFailed
 from server.wrapping._containers import runs_container
 from server.wrapping._directory import contains_home

@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from server.admin._client_servers import ClientFile, _table_at
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.servers import ClientFile, _table_at
 from server.configuration.loader import _variable_or_none
 
 _CALLBACKS: Final = {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from server.admin._moved_entries import wrapped_systems
+from server._clients.moved_entries import wrapped_systems
 from server.agent_api._server_instructions import SERVERS_CHARS_MAX, servers_left_out
 from server.configuration.loader import Config
 

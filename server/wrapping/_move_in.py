@@ -15,12 +15,12 @@ from typing import Any
 
 from _remit._files import FileError
 from capabilities.keyfile import PRIVATE_MODE
-from server.admin._backup import _unused_path
-from server.admin._client_edits import AddedSetting, add_setting, is_present, remove_setting
-from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile
-from server.admin._moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
-from server.admin.client_config import SERVER, McpHost
-from server.admin.client_files import config_file_of
+from server._backup.backup import _unused_path
+from server._clients.config import SERVER, McpHost
+from server._clients.edits import AddedSetting, add_setting, is_present, remove_setting
+from server._clients.files import config_file_of
+from server._clients.moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
+from server._clients.servers import CLIENTS, ClientEntry, ClientFile
 from server.exits import CommandFailed
 
 

@@ -11,7 +11,7 @@ import time
 from collections import defaultdict
 
 from capabilities.keys import load_operator_key
-from server.admin import approvals
+from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app

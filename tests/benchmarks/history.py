@@ -23,8 +23,8 @@ from execution.store import schema
 from execution.store._approvals import rule_totals
 from execution.store._commands import registry
 from execution.store._objects import name_index
-from server.admin.approval_rules import list_rules
-from server.admin.names import resolve_id
+from server._history.names import resolve_id
+from server._rules.rules import list_rules
 from server.agent_api._earlier_edits import earlier_edits
 from server.agent_api._site_queries import _own_draft_id, _owning_article
 from server.agent_api.tools import IncomingToolCall

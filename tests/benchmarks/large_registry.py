@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from capabilities.keys import load_operator_key
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.configuration.settings import DatabaseSection

@@ -10,7 +10,7 @@ import time
 from contextlib import ExitStack
 
 from capabilities.keys import load_operator_key
-from server.admin import approvals
+from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.benchmarks.baselines import print_ratio

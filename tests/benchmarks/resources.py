@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from capabilities.keys import load_operator_key
-from server.admin import approvals
+from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.benchmarks.baselines import Unavailable

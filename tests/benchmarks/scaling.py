@@ -15,7 +15,7 @@ from capabilities.details import GrantAction
 from execution.core.states import State
 from execution.store._commands import registry
 from execution.store._fleet import workers
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.bus import open_bus
 from server.cli.main import main

@@ -14,7 +14,7 @@ import psycopg
 
 from capabilities.keys import load_operator_key
 from execution.store.errors import StoreError
-from server.admin import approvals
+from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.exits import CommandFailed

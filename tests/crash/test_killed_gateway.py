@@ -25,8 +25,8 @@ from execution.store._access import authority
 from execution.store._access.authority import StoredDecision
 from execution.store._commands import registry
 from execution.store.connection import Connection
-from server.admin import tokens as issuing
-from server.admin.signing import acting_with_key
+from server._access import tokens as issuing
+from server._access.signing import acting_with_key
 from server.cli.decisions import sign_and_record_decision
 from server.configuration.roles import OperatorVerb
 from tests.crash.child import Place, Trap, gateway_main

@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator
 from server.configuration.loader import child_environment, load_config, own_command
 from server.sandbox_process import port_file

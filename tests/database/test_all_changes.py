@@ -9,7 +9,7 @@ import pytest
 from execution.core._calls.all_changes import pack, unpack
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD
 from remit import Change, ChangeAction
-from server.admin._all_changes import as_csv, cut_values_note
+from server._approvals.all_changes import as_csv, cut_values_note
 from tests.database.conftest import on_all_databases
 from tests.database.wrapping import change
 from tests.database.writing import Writer, numbers

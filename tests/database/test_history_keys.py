@@ -2,7 +2,7 @@
 
 import hashlib
 
-from server.admin._change_search import search_changes
+from server._history.change_search import search_changes
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.jobs import _name_index

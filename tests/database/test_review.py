@@ -11,7 +11,7 @@ from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.review.differences import json_difference
 from adapters._database.review.time_shifts import time_shifts
 from adapters._database.rows.geometry import as_coordinates
-from server.admin._argument_layout import argument_blocks
+from server._approvals.argument_layout import argument_blocks
 from tests.connectors import call, connected
 from tests.database.conftest import on_all_databases
 from tests.database.test_write_cases import TOOL, home_for

@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from server.admin import _read_grants
+from server._access import read_grants
 from server.console.app import console_app
 from tests.e2e.real import fresh_name, page
 from tests.editorial.steps import applied, approve, edit, paragraph, plugin, stored, swap
@@ -146,7 +146,7 @@ async def test_an_editor_renames_a_category_and_is_told_where_other_text_lives(r
     assert "edit_theme_options" in (await edit(room, "template-part:footer", append="Hello"))["fix"]
 
     arguments = (await room.query(post=f"category:{category['id']}"))["edit"]["arguments"]
-    monkeypatch.setattr(_read_grants, "DEFAULT_SCOPES", ("default",))  # as in a decision of an earlier release
+    monkeypatch.setattr(read_grants, "DEFAULT_SCOPES", ("default",))  # as in a decision of an earlier release
     await room.token("--site blog")
     found = await room.query(post="template-part:footer")
     assert (found["untrusted"], "does not cover the footer" in found["note"]) == ({"posts": []}, True)

@@ -10,7 +10,7 @@ import pytest
 import remit
 from execution.engine import rule_approval
 from execution.policy.approval_rules import ApprovalRule, parse_rules
-from server.admin.approval_rules import list_rules
+from server._rules.rules import list_rules
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.connectors import call, connected, connector_home

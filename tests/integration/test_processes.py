@@ -13,7 +13,7 @@ from typing import Any, Final
 import pytest
 
 from execution.store.opening import open_store
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.agent_api.tools import IncomingToolCall
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config

@@ -11,7 +11,7 @@ from execution.audit import Auditor, AuditScope
 from execution.core.states import Verdict
 from execution.engine.observer import Observer
 from execution.sagas._publish_settings import SiteRules
-from server.admin.diff import edited_fields
+from server._approvals.diff import edited_fields
 from tests.e2e.real import fresh_name, page
 from tests.integration.world import INSTALLATION, PROPOSER, proposal
 from tests.pictures import png

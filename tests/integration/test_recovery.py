@@ -23,7 +23,7 @@ from execution.sagas.publishing._steps.mail import NOTIFY
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V4
 from execution.store._access import authority
 from execution.views.summary import CANCELLED, NOT_RUN
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.agent_api.records import StoreRecords
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config

@@ -17,7 +17,7 @@ FREEZE = "freeze:site:blog"
 
 
 async def said(world: World, verb: str, subject: str, name: str = "olivia") -> None:
-    """An operator signs it, and it is done, as `server.admin.apply_act` does; what Remit does by itself nobody
+    """An operator signs it, and it is done, as `server._repair.apply_act` does; what Remit does by itself nobody
     signs."""
     now_ms = world.clock.now_ms()
     if name == ITSELF:

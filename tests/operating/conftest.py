@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 from starlette.types import ASGIApp
 
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app

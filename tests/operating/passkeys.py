@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from webauthn.helpers import encode_cbor
 
 from capabilities.base64url import decode, encode
+from server._permissions.operators import ConfiguredOperators, approvers_of
 from server.configuration.loader import load_config
-from server.operators import ConfiguredOperators, approvers_of
 from tests.operating.visitor import ADDRESS, Visitor
 
 PRESENT, VERIFIED, ATTESTED = 0x01, 0x04, 0x40

@@ -8,10 +8,10 @@ import pytest
 
 from execution.policy import signed_acts
 from execution.store._commands.acts import OperatorAct, recent
+from server._permissions.operators import known_operators
 from server.app import open_installation
 from server.cli.main import run
 from server.configuration.loader import load_config
-from server.operators import known_operators
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import World, proposal
 

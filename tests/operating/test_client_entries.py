@@ -6,9 +6,9 @@ import shutil
 import pytest
 
 from execution.api.redaction import mask_secrets
-from server.admin._client_servers import ClientFile
-from server.admin._moved_entries import Connection
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.moved_entries import Connection
+from server._clients.servers import ClientFile
 from server.exits import CommandFailed
 from server.wrapping._client_entry import resolve_entry
 from server.wrapping._client_source import secrets_of, server_name

@@ -17,8 +17,8 @@ from capabilities import base64url
 from capabilities.keys import generate_operator_key, load_operator_key
 from execution.store._access import authority
 from execution.store._commands import registry
-from server.admin.connectors import CODE_TTL_S, sha256
-from server.admin.init_home import create_home
+from server._access.connectors import CODE_TTL_S, sha256
+from server._setup.init_home import create_home
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.tools import IncomingToolCall
 from server.app import SystemClock, UlidGenerator, open_installation

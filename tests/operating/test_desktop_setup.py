@@ -12,9 +12,9 @@ from unittest import mock
 
 import pytest
 
-from server.admin import _user_service
-from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
+from server._clients.config import McpHost
+from server._clients.files import config_file_of
+from server._setup import user_service
 from server.cli import _up_protection
 from server.configuration.loader import ConfigError, load_config
 from tests.conftest import unavailable
@@ -74,7 +74,7 @@ def test_systemd_accepts_the_unit_of_a_home_with_special_characters(tmp_path):
 
 
 def test_launchd_loads_an_agent_that_runs_remit_up(tmp_path, monkeypatch):
-    monkeypatch.setattr(_user_service, "_is_macos", lambda: True)
+    monkeypatch.setattr(user_service, "_is_macos", lambda: True)
     desk, calls = new_home(tmp_path / "R&D"), fake_program("launchctl")
     file = Path(desk.remit("service", "install", "--allow-rules").document["file"])
     command = plistlib.loads(file.read_bytes())["ProgramArguments"]
@@ -93,8 +93,8 @@ if sys.argv[1] == "bootstrap" and (calls.count("print") < 4 or calls.count("boot
 
 
 def test_a_restart_waits_until_launchd_has_dropped_the_old_job(tmp_path, monkeypatch):
-    monkeypatch.setattr(_user_service, "_is_macos", lambda: True)
-    monkeypatch.setattr(_user_service, "_LAUNCHD_POLL_S", 0.01)
+    monkeypatch.setattr(user_service, "_is_macos", lambda: True)
+    monkeypatch.setattr(user_service, "_LAUNCHD_POLL_S", 0.01)
     desk, calls = new_home(tmp_path / "home"), fake_program("launchctl", SLOW_LAUNCHD)
     assert desk.remit("service", "install").code == 0
     verbs = [line.split()[0] for line in calls.read_text().splitlines()]

@@ -12,8 +12,8 @@ import pytest
 from capabilities.jwks import load_key_set
 from capabilities.token import LIFETIME_S_MAX, SKEW_S
 from execution.text.timestamps import format_timestamp
-from server.admin.key_rotation import OVERLAP_S, known_keys, rotate
-from server.admin.tokens import ISSUED_NAME
+from server._access.key_rotation import OVERLAP_S, known_keys, rotate
+from server._access.tokens import ISSUED_NAME
 from server.app import SystemClock
 from server.cli.token import renewal_delay_s
 from server.configuration.loader import load_config

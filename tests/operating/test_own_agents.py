@@ -10,9 +10,9 @@ from execution.core.events import canonical
 from execution.policy.signed_acts import signed_act
 from execution.store._access import authority
 from execution.store._commands import acts
-from server.admin import tokens
-from server.admin._own_agents import agent_name
-from server.admin.init_home import create_home
+from server._access import tokens
+from server._access.own_agents import agent_name
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator
 from server.cli.main import run
 from server.console.app import console_app

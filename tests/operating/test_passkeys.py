@@ -10,7 +10,7 @@ from capabilities._passkeys import registered_passkey
 from capabilities.base64url import encode
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.policy.approvers import approval_statement
-from server.admin._operator_config import add_passkey
+from server._people.operator_config import add_passkey
 from tests.integration.test_approvers import plant
 from tests.integration.world import PROPOSER, decided, proposal
 from tests.operating.passkeys import PRESENT, VERIFIED, Device, configured_worker, sha256

@@ -7,11 +7,11 @@ import pytest
 from capabilities.keys import save_private_key
 from execution.bus.memory import MemoryBus
 from execution.ports import Ports
+from server._permissions.operators import approvers_of
 from server.agent_api.gateway import proposer_of
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.configuration.roles import ROLES, OperatorRole, OperatorVerb
-from server.operators import approvers_of
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import NoArtifacts, World, proposal
 from tests.operators import key_of

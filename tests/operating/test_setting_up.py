@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from server.admin.init_home import create_home
+from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator
 from tests.desk import OPERATOR, Desk, Finished
 from tests.e2e.world import environment

@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from server.admin.init_home import login_name
+from server._setup.init_home import login_name
 from server.configuration.loader import load_config
 from tests.cluster.deployment import configure
 from tests.desk import Desk

@@ -11,7 +11,7 @@ from execution.ports.alerts import Alert
 from execution.sagas.publishing import saga
 from execution.simulation.next_release import next_release
 from execution.store.opening import HEAD, REVISIONS
-from server.admin.upgrade import alert_about_stranded
+from server._setup.upgrade import alert_about_stranded
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.desk import Desk

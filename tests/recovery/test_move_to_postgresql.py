@@ -46,7 +46,7 @@ async def test_an_interrupted_move_is_finished_by_running_it_again(hosts, postgr
         in_flight = await a.approved("after-the-first-copy")
     assert await interrupted_at("execution.store._maintenance.transfer.JournalTransfer.activate") == (False, False)
     assert "move-to-postgresql" in (await a.desk.asks("ls")).stdout
-    assert await interrupted_at("server.admin.move_to_postgresql._append_database_config") == (False, True)
+    assert await interrupted_at("server._backup.move_to_postgresql._append_database_config") == (False, True)
     done = await a.desk.asks("move-to-postgresql", url)
     assert done.code == 0
     assert "correct-horse" not in done.stdout + a.desk.settings.read_text()

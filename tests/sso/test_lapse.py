@@ -2,10 +2,10 @@
 
 import pytest
 
+from server._permissions.operators import ConfiguredOperators, approvers_of
 from server.configuration.loader import load_config
 from server.doctor._sso import check_sso
 from server.machine import SystemClock
-from server.operators import ConfiguredOperators, approvers_of
 from tests.integration.team.conftest import rename
 from tests.operating.test_connectors import issuer
 from tests.sso.conftest import age_checks

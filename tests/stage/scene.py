@@ -28,13 +28,13 @@ from execution.sagas.publishing._content.images import IMAGE_BYTES_MAX
 from execution.settings import EngineSettings
 from execution.store._commands import artifacts, journal
 from execution.views.status import build_status
-from server.admin import approvals
-from server.admin.init_home import create_home
+from server._approvals import approvals
+from server._permissions.operators import approvers_of, known_operators
+from server._setup.init_home import create_home
 from server.app import Installation, SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import CONFIG_NAME, Config, load_config
 from server.intents.ports import worker_systems
 from server.intents.registry import build_catalog
-from server.operators import approvers_of, known_operators
 from tests.operators import ruled
 from tests.pictures import png
 from tests.stage.processes import TooSlow

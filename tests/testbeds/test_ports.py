@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from server.admin import init_home
+from server._setup import init_home
 from tests import ports
 
 

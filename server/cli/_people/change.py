@@ -30,10 +30,10 @@ def change(
 
     Agents that have more access than the person now has are signed out at once. No restart is needed.
     """
-    from server.admin._invitations import invitations_of
-    from server.admin._role_changes import change_access, sign_out_excess_agents
+    from server._people.invitations import invitations_of
+    from server._people.role_changes import change_access, sign_out_excess_agents
+    from server._permissions.operators import named_operator
     from server.configuration._system_limits import limits_for
-    from server.operators import named_operator
 
     if not name.removeprefix("operator:"):  # it would stand for the home's only administrator
         raise CommandFailed("usage", "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE)

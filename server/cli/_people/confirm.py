@@ -27,7 +27,7 @@ def confirm(
 
     Make sure that each code comes from that person. If a code is wrong, nobody is added. No restart is needed.
     """
-    from server.admin._invitations import check_code, confirm_invitation
+    from server._people.invitations import check_code, confirm_invitation
     from server.configuration.loader import load_config
 
     codes = dict(zip(pairs[::2], pairs[1::2], strict=False))

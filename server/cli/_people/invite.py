@@ -15,7 +15,7 @@ from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.admin._invitations import Invitation
+    from server._people.invitations import Invitation
     from server.configuration.settings import Settings
     from server.installation import Installation
 
@@ -35,7 +35,7 @@ def invite(
 
     Without --use or --approve, they may do both. An invitation grants nothing until `remit people confirm`.
     """
-    from server.admin import _invitations
+    from server._people import invitations as _invitations
     from server.agent_api.results import format_time
     from server.configuration._system_limits import limits_for
 
@@ -76,7 +76,7 @@ def invite(
 
 
 def _check_new_name(settings: Settings, name: str) -> None:
-    from server.admin._own_agents import PERSON_CHARS_MAX
+    from server._access.own_agents import PERSON_CHARS_MAX
 
     if not is_segment(name) or len(name) > PERSON_CHARS_MAX:
         fix = f"Use at most {PERSON_CHARS_MAX} lower-case letters, digits, dots and dashes."

@@ -9,7 +9,7 @@ from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, render_table, text_line
 
 if TYPE_CHECKING:
-    from server.admin._team.directory import Person
+    from server._people.directory import Person
     from server.installation import Installation
 
 _HEADS: Final = ("person", "state", "connects agents on", "approves on", "other roles", "agents")
@@ -17,8 +17,8 @@ _HEADS: Final = ("person", "state", "connects agents on", "approves on", "other 
 
 def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List people, what they can do, and their agents."""
-    from server.admin._team.directory import list_people
-    from server.admin._team.self_approval import describe_policy
+    from server._people.directory import list_people
+    from server._people.self_approval import describe_policy
 
     async def run_ls(at: Installation) -> None:
         people, settings = await list_people(at), at.config.settings

@@ -25,7 +25,7 @@ def rules(
 
     The default is short: rules that name the agent and last at most an hour.
     """
-    from server.admin._role_changes import set_team_rules
+    from server._people.role_changes import set_team_rules
     from server.configuration.loader import load_config
 
     set_team_rules(load_config(home).home, which)

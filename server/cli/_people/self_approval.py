@@ -24,7 +24,7 @@ def self_approval(
 
     Without a system, show where that is allowed. A change also applies to waiting proposals. No restart is needed.
     """
-    from server.admin._team.self_approval import describe_policy, set_self_approval
+    from server._people.self_approval import describe_policy, set_self_approval
 
     if off and not systems:
         raise CommandFailed("usage", "--off needs a system.", "Add the system's name.", ExitCode.USAGE)

@@ -7,8 +7,8 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from server.admin import init_home
-from server.admin._operator_config import edit_config
+from server._people.operator_config import edit_config
+from server._setup import init_home
 from server.cli._shared_server.options import parse_listen_address, parse_url, read_webhook_url
 from server.cli.processes import bind_listener
 from server.configuration.listeners import LOOPBACK

@@ -16,6 +16,7 @@ from adapters._openid import GOOGLE, OpenIdProvider, ProviderError, printable
 from capabilities._passkeys import registered_passkey
 from capabilities.errors import KeyFileError
 from execution.text.timestamps import format_timestamp
+from server._permissions.operators import known_operators
 from server._sso import accounts
 from server._sso.accounts import SignIn
 from server._sso.approvers import awaits_confirmation
@@ -28,7 +29,6 @@ from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
 from server.installation import Installation
 from server.machine import SystemClock, new_secret
-from server.operators import known_operators
 from server.transport.http_guard import json_response
 
 LogIn = Callable[[Request, Response, str, OperatorSection], None]

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from server.admin.client_config import SERVER
+from server._clients.config import SERVER
 from server.wrapping._client_settings.hooks import check_hooks
 from server.wrapping._client_settings.model import Limit, Search, Settings, Tool, folders_down_to, identifier
 

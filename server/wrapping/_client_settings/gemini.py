@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from server.admin.client_config import SERVER
+from server._clients.config import SERVER
 from server.configuration.loader import folder_from_environment
 from server.wrapping._client_settings import model
 from server.wrapping._client_settings.hooks import check_hooks

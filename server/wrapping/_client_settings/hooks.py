@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from server.admin.client_config import SERVER
+from server._clients.config import SERVER
 from server.wrapping._client_settings.model import ANY_REMIT_TOOL, TEXT_BYTES_MAX, Search, Settings, Tool
 
 ToolNames = Callable[[str, str], Sequence[str]]

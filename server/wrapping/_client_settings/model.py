@@ -13,9 +13,9 @@ from typing import Any, Final, NamedTuple
 import yaml
 
 from _remit import _files
-from server.admin._client_servers import ClientEntry, ClientFile
-from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
+from server._clients.config import McpHost
+from server._clients.files import config_file_of
+from server._clients.servers import ClientEntry, ClientFile
 from server.exits import CommandFailed
 
 MODES: Final = ("read", "ask", "off")

@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from server.admin.client_config import SERVER
-from server.admin.client_files import _to_strict_json
+from server._clients.config import SERVER
+from server._clients.files import _to_strict_json
 from server.configuration.loader import environment_variable, folder_from_environment
 from server.wrapping._client_settings import model
 from server.wrapping._client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier

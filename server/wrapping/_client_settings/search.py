@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from server.admin._client_servers import ClientEntry, ClientFile
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.servers import ClientEntry, ClientFile
 from server.wrapping._client_settings import claude_code, codex, gemini, opencode
 from server.wrapping._client_settings.model import Restrictions, Search
 

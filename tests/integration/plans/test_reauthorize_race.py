@@ -2,8 +2,8 @@
 
 import asyncio
 
-from server.admin import _reauthorize
-from server.admin.lookup import saga_of
+from server._history.lookup import saga_of
+from server._repair import reauthorize
 from tests.integration.plans.conftest import items, planning
 
 
@@ -17,7 +17,7 @@ async def test_the_current_call_may_end_while_the_plan_is_reauthorized(shelf, mo
                     await asyncio.sleep(0.02)
         return saga
 
-    monkeypatch.setattr(_reauthorize, "saga_of", read_and_let_the_call_end)
+    monkeypatch.setattr(reauthorize, "saga_of", read_and_let_the_call_end)
     async with planning(shelf.desk) as agent:
         held, status = shelf.fault("hold-add-a"), await agent.plan(*items("ab"))
         await shelf.desk.approve(status)

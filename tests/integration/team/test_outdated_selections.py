@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from server.admin import _recheck
+from server._approvals import recheck
 from tests.integration.team.conftest import rename
 from tests.operating.visitor import text
 
@@ -15,7 +15,7 @@ from tests.operating.visitor import text
 def wait_for_every_comparison(monkeypatch):
     """The worker in this process sends no heartbeats, so it is listed here."""
     monkeypatch.setattr("execution.store._fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
-    monkeypatch.setattr(_recheck, "_SELECTION_WAIT_S", 120)
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 120)
 
 
 def edit_second_row(team):

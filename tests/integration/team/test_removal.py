@@ -7,7 +7,7 @@ import pytest
 
 from execution.store import schema
 from execution.store.errors import StoreError
-from server.admin._team import removal
+from server._people import removal
 from tests.connectors import call
 from tests.integration.team.conftest import PEOPLE, editing, in_both, rename, running_team
 from tests.integration.world import eventually

@@ -8,7 +8,7 @@ import tomlkit
 from capabilities.keys import load_operator_key
 from execution.api._read_runner import ReadRunner
 from execution.bus.memory import MemoryBus
-from server.admin import approvals
+from server._approvals import approvals
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.cli.main import run

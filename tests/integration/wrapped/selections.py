@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 
 from capabilities.keys import load_operator_key
-from server.admin import approvals
-from server.admin._selection import Selection
+from server._approvals import approvals
+from server._approvals.selection import Selection
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.services import wait_until

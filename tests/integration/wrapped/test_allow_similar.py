@@ -6,10 +6,10 @@ import re
 
 import pytest
 
+from server._permissions.operators import operator_with_key
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.operators import operator_with_key
 from server.transport.http_server import bind, serve
 from tests.integration.wrapped import test_folder_rules
 from tests.integration.wrapped.profiled import FILES, write

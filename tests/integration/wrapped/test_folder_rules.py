@@ -5,8 +5,8 @@ import contextlib
 import jwt
 import pytest
 
-from server.admin.approval_rules import list_rules
-from server.admin.signing import acting_with_key
+from server._access.signing import acting_with_key
+from server._rules.rules import list_rules
 from server.app import open_installation
 from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from server.admin._client_edits import AddedSetting, add_setting, remove_setting
-from server.admin._client_servers import ClientFile
-from server.admin.client_config import McpHost
+from server._clients.config import McpHost
+from server._clients.edits import AddedSetting, add_setting, remove_setting
+from server._clients.servers import ClientFile
 from tests.integration.wrapped.client_account import USER_FILES, new_account  # noqa: F401 (a fixture)
 
 ALLOWED = {

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from capabilities.keys import load_operator_key
-from server.admin import _user_service
-from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
+from server._clients.config import McpHost
+from server._clients.files import config_file_of
+from server._setup import user_service
 from server.app import open_installation
 from server.cli import _isolation_advice
 from server.configuration.loader import load_config
@@ -140,7 +140,7 @@ def test_a_service_is_told_of_wsl_and_of_folders_that_macos_protects(desk, chat,
     monkeypatch.setenv("WSL_DISTRO_NAME", "Debian")
     printed = desk.remit("service", "install", "--print").document
     assert ('Environment="WSL_DISTRO_NAME=Debian"' in printed["definition"], printed["warnings"]) == (True, [])
-    monkeypatch.setattr(_user_service, "_is_macos", lambda: True)
+    monkeypatch.setattr(user_service, "_is_macos", lambda: True)
     assert desk.remit("service", "install", "--print").document["warnings"] == []
     os.makedirs(notes := os.path.expanduser("~/Documents/notes"))
     desk.modes("notes", command=[*chat.command, notes])

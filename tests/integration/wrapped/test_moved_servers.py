@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from mcp.shared.auth import OAuthClientInformationFull
 
-from server.admin._client_servers import ClientFile
+from server._clients.servers import ClientFile
 from server.exits import CommandFailed
 from server.wrapping._client_entry import resolve_entry
 from server.wrapping._hidden_home import try_hiding

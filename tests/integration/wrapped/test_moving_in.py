@@ -6,9 +6,9 @@ from unittest import mock
 import pytest
 from mcp_types import Tool
 
-from server.admin._client_servers import ClientFile
-from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
+from server._clients.config import McpHost
+from server._clients.files import config_file_of
+from server._clients.servers import ClientFile
 from server.wrapping._mcp_source import _source_tool
 from server.wrapping._source import ToolSource
 from tests.testbeds.tools_mcp import Upstream, tool

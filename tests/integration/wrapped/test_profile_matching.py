@@ -9,7 +9,7 @@ import tomllib
 
 import pytest
 
-from server.admin.export_home import _files_needed_by_role
+from server._backup.export_home import _files_needed_by_role
 from server.configuration.loader import load_config
 from server.intents._package_version import package_version
 from tests.integration.wrapped.profiled import FILES, edit, move, serving, write

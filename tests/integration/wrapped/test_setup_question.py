@@ -33,7 +33,7 @@ def answer(monkeypatch, tmp_path):
     program.write_text(f'#!/bin/sh\nexec {sys.executable} -S {fake_systemctl.__file__} {tmp_path} "$@"\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
-    monkeypatch.setattr("server.admin._user_service._is_macos", lambda: False)
+    monkeypatch.setattr("server._setup.user_service._is_macos", lambda: False)
     monkeypatch.setattr("server.cli._wrap_login._is_supported", lambda: True)
 
     def type_lines(*lines):

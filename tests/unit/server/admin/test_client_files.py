@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from server.admin.client_config import ConnectionMode, GatewayConnection, McpHost, client_configuration
-from server.admin.client_files import config_file_of, install
+from server._clients.config import ConnectionMode, GatewayConnection, McpHost, client_configuration
+from server._clients.files import config_file_of, install
 from server.exits import CommandFailed
 
 REACH = GatewayConnection(

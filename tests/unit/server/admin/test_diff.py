@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from server.admin.diff import CHARS_MAX, CONTINUED, LINE_CHARS_MAX, LINES_MAX, unified_diff
+from server._approvals.diff import CHARS_MAX, CONTINUED, LINE_CHARS_MAX, LINES_MAX, unified_diff
 
 CPU_S_MAX = 5.0
 NAMES = ("live", "proposed")

@@ -14,8 +14,8 @@ from rich.console import Console
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
 from execution.sagas.publishing._content.content import render
-from server.admin.approvals import ApprovalScreen, LiveArticle
-from server.admin.html_text import readable_lines
+from server._approvals.approvals import ApprovalScreen, LiveArticle
+from server._approvals.html_text import readable_lines
 from server.cli.approval_view import render_approval
 from server.console.preview import build_preview_html
 from tests.unit.execution.core.rows import saga

@@ -1,0 +1,95 @@
+"""Every change of a signed request, for searching and for a spreadsheet."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from execution.core._calls.all_changes import DecimalText, count_cut_values, unpack
+from execution.core._calls.changes import Change
+from execution.engine._group_preview import Preview
+from execution.store._commands.groups import load_document
+from execution.store.connection import Connection
+from server._approvals.plan_screen import PlanApprovalScreen
+from server._approvals.request import RequestScreen
+from server._history.approval_export import _escape_csv_cell
+
+_NULL: Final = "NULL"
+
+
+def signed_results(shown: RequestScreen) -> list[Mapping[str, Any]]:
+    """Return the data of a single call's checks."""
+    return [result["data"] for result in shown.subject.get("facts", {}).values()]
+
+
+def load_all_changes(conn: Connection, shown: RequestScreen, position: int) -> list[Change]:
+    """Return the changes of a call, or of a plan's call at `position`. Empty if none are stored, or after erasure."""
+    if not isinstance(shown, PlanApprovalScreen):
+        return unpack(signed_results(shown))
+    steps = json.loads(shown.approval.subject)["steps"]
+    document = load_document(conn, steps[position - 1]["preview"]) if 1 <= position <= len(steps) else None
+    return unpack(each.data for each in Preview.of(document).receipts.values()) if document else []
+
+
+def fields_of(change: Change) -> Iterator[tuple[str, str, str]]:
+    """Yield each field's name and its values as JSON. An empty value means that the field is not on that side."""
+    before, after = (_as_fields(each) for each in (change.before, change.after))
+    for name in {**before, **after}:
+        old, new = (json.dumps(side[name], ensure_ascii=False) if name in side else "" for side in (before, after))
+        yield name, old, new
+
+
+def _as_fields(value: str | Mapping[str, Any] | None) -> Mapping[str, Any]:
+    return {"text": value} if isinstance(value, str) else value or {}
+
+
+def cut_values_note(changes: Iterable[Change]) -> str:
+    """Return a sentence that says how many values are not stored in full. Empty if all are."""
+    count, kept = count_cut_values(changes)
+    values = "1 value is" if count == 1 else f"{count:,} values are"
+    return f"{values} cut after {kept:,} characters." if count else ""
+
+
+def matching(changes: Iterable[Change], text: str) -> list[Change]:
+    """Return the changes whose name, fields or values contain the text, in any case."""
+    wanted = text.casefold()
+    return [change for change in changes if any(wanted in each.casefold() for each in _texts(change))]
+
+
+def _texts(change: Change) -> Iterator[str]:
+    yield change.name
+    for side in (change.before, change.after):
+        for name, value in _as_fields(side).items():
+            yield from (name, _plain(value))
+
+
+def _plain(value: object) -> str:
+    return value if isinstance(value, str) else json.dumps(value)
+
+
+def as_csv(changes: Iterable[Change]) -> bytes:
+    """Return one line for each field of each object, as UTF-8 with the byte order mark that Excel needs."""
+    text = io.StringIO()
+    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
+    writer.writerow(["action", "object", "field", "before", "after"])
+    for change in changes:
+        sides = [_as_fields(change.before), _as_fields(change.after)]
+        for name in {**sides[0], **sides[1]} or [""]:
+            values = [_csv_value(side[name]) if name in side else "" for side in sides]
+            writer.writerow([*map(_escape_csv_cell, [change.action.value, change.name, name]), *values])
+    return text.getvalue().encode("utf-8-sig")
+
+
+def _csv_value(value: object) -> object:
+    """Return a null, a number or a truth value as it is. Text that looks like one gets an apostrophe."""
+    if value is None:
+        return _NULL
+    text = _plain(value)
+    if isinstance(value, int | DecimalText) or (isinstance(value, float) and math.isfinite(value)):
+        return text
+    escaped = str(_escape_csv_cell(text))
+    return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped

@@ -1,0 +1,47 @@
+"""Explains what, apart from approval, keeps a command from running, and how to clear it."""
+
+from execution.core._decisions.schedules import long_schedule_of
+from execution.core._plans.groups import is_group
+from execution.core.command import SagaState
+from execution.policy.fence import command_scopes
+from execution.store._access import authority
+from execution.store._commands.units import FREEZING
+from execution.store.connection import Connection
+from execution.store.incarnation import expiry_clock_ms
+from execution.views.deadline import unused_reauthorizations
+from server._access import freezes
+from server.installation import Installation
+
+
+async def blockers_of(at: Installation, saga: SagaState) -> tuple[str, ...]:
+    """Describe each freeze, hold or authorization problem that an operator must clear."""
+    found = tuple(map(freezes.describe_freeze, await freezes.restrictions_blocking(at, saga)))
+    problem = await authorization_problem(at, saga)
+    return (*found, problem) if problem else found
+
+
+async def authorization_problem(at: Installation, saga: SagaState) -> str | None:
+    """Explain why the command needs `remit reauthorize` before its pivot, or return None."""
+    root, policy = saga.root, at.catalog.policy_hash(saga.root)
+
+    def read_journal(conn: Connection) -> str | None:
+        now_ms = expiry_clock_ms(conn, at.clock.now_ms())
+        if any(
+            terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
+            for terms in unused_reauthorizations(conn, saga)
+        ):
+            return None
+        if any(
+            not scope.startswith(FREEZING) for scope in authority.restricted_scopes(conn, command_scopes(root, None))
+        ):
+            return "This command's authorization was revoked (see `remit freeze ls`)."
+        grant = authority.find_grant(conn, root.command_id)
+        schedule = long_schedule_of(root)
+        if grant is None or (schedule.until_ms if schedule else grant.grant_until_ms) <= now_ms:
+            return "This command's authorization has expired."
+        if grant.policy_hash not in ("", policy):
+            return "The configuration changed after this command was accepted."
+        return None
+
+    problem = await at.store.read(read_journal)
+    return problem and f"{problem} It will not continue until you run `remit reauthorize {root.command_id}`."

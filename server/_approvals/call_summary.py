@@ -1,0 +1,63 @@
+"""The top of a single call's screen, from its signed list of changes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from execution.core._calls.changes import Change, ChangeAction
+from execution.core._calls.undo import undoes
+from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
+from server._approvals.request import CustomApprovalScreen
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CallSummary:
+    """`counts` is empty if the title says as much. `lines` are labelled names of the objects.
+
+    patterns: the connector's own summary. has_unshown: the diff only counts some objects.
+    all_count: how many objects are stored for searching.
+    """
+
+    is_known: bool
+    counts: str
+    losses: Sequence[str]
+    notes: Sequence[str]
+    lines: Sequence[tuple[str, str]]
+    target: str
+    patterns: Sequence[str] = ()
+    has_unshown: bool = False
+    all_count: int = 0
+
+
+def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
+    """Sum up one call."""
+    results = [result["data"] for result in shown.subject.get("facts", {}).values()]
+    listed = signed_changes(results)
+    changes = listed.changes
+    is_undo = bool(undoes(shown.saga.root))
+    is_single = listed.is_complete and sum(change.count for change in changes) == 1
+    is_plain = listed == UNKNOWN or (is_single and not listed.target)  # an agent may have written a connector's title
+    losses = [f"Cannot be undone. {change.irreversible}" for change in changes if change.irreversible]
+    if not is_undo:
+        losses += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in changes if each.caution]
+    doubts = [str(data["warning"]) for data in results if is_undo and "warning" in data]
+    return CallSummary(
+        is_known=listed != UNKNOWN,
+        counts="" if is_plain else count_changes([listed]),
+        losses=list(dict.fromkeys(losses)),
+        notes=[*listed.notes, *doubts],
+        lines=[row for change in changes if change.name for row in _rows(change)],
+        target=listed.target,
+        patterns=listed.summary,
+        has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
+        all_count=listed.all_count,
+    )
+
+
+def _rows(change: Change) -> Iterator[tuple[str, str]]:
+    if change.action is ChangeAction.MOVE:
+        yield "from", change.name
+        yield "to", change.destination
+    else:
+        yield change.kind, change.name

@@ -1,0 +1,131 @@
+"""What the approver of a plan is shown: every call with its arguments and diff, and how far a failure is undone."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import asdict, dataclass, replace
+from typing import Any, Final
+
+from execution.proposal import CallView, GroupView
+from execution.text.invisible_chars import escape_invisible
+from execution.views._change_lists import is_undo, plan_sum
+from server._approvals.argument_layout import ArgumentBlock, argument_blocks
+from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
+from server._approvals.plan_summary import PlanSummary, summarize_plan
+from server._approvals.request import CustomApprovalScreen, _exact_rows
+
+_LEFT_NAMED_MAX: Final = 3
+_UNDO: Final = {
+    "undoable": "undone if a later call fails",
+    "stays": "stays if a later call fails, which is harmless",
+    "final": "cannot be undone",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanApprovalScreen(CustomApprovalScreen):
+    """The request of a plan."""
+
+    group: GroupView
+
+    @property
+    def slug(self) -> str:
+        return "plan"
+
+    @property
+    def about(self) -> str:
+        return f"a plan of {len(self.group.calls)} calls"
+
+    def document(self) -> dict[str, Any]:
+        calls = [asdict(call) for call in self.group.calls]
+        own = {"calls": calls, "point_of_no_return": self.group.pivot, "sum": plan_sum(self.group.calls)}
+        return CustomApprovalScreen.document(self) | own
+
+    def summary(self) -> PlanSummary:
+        """Return what the screen opens with."""
+        return summarize_plan(self.group.calls)
+
+    def what_stays(self) -> str:
+        """For the undo of a plan, return one sentence on the calls that it leaves as they are."""
+        titles = self.group.left
+        more = f" and {len(titles) - _LEFT_NAMED_MAX} more" if len(titles) > _LEFT_NAMED_MAX else ""
+        return f"Not undone: {', '.join(titles[:_LEFT_NAMED_MAX])}{more}." if titles else ""
+
+    def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
+        hidden = {*without, "calls", "intent", "object_id", "version"}
+        return [*CustomApprovalScreen.facts(self, hidden), ("calls", str(len(self.group.calls))), self._failure_row()]
+
+    def _failure_row(self) -> tuple[str, str]:
+        pivot = self.group.pivot
+        if pivot is None or pivot == len(self.group.calls) > 1:
+            return "if a call fails", "the calls before it are undone"
+        if pivot == 1:
+            return "if a call fails", "the plan stops, and nothing is undone"
+        return "if a call fails", f"up to call {pivot}, the calls before it are undone; after that, the plan only stops"
+
+    def call_heading(self, call: CallView) -> str:
+        """Return the line that introduces a call."""
+        is_pivot = call.is_pivot and not is_undo(self.group.calls)
+        return f"Call {call.position} of {len(self.group.calls)}" + " (point of no return)" * is_pivot
+
+    def call_blocks(self, call: CallView) -> Iterator[ArgumentBlock]:
+        """Yield everything about a call except its diff."""
+        is_past_pivot = call.undo == "undoable" and call.position > (self.group.pivot or call.position)
+        undo = "can be undone on request" if is_past_pivot else _UNDO.get(call.undo, "")
+        rows = [
+            ("title", call.title),
+            ("tool", f"{call.tool} on {call.site}"),
+            *([("system", call.changes.target)] if call.changes and call.changes.target else []),
+            ("undo", f"{undo}. {call.undo_note}" if call.undo_note else undo),
+        ]
+        yield ArgumentBlock(self.call_heading(call), rows)
+        for block in argument_blocks(call.arguments):
+            yield replace(block, heading=f"{block.heading} of call {call.position}")
+        for check, data in call.facts.items():
+            yield ArgumentBlock(f"Read for call {call.position} by the check {check}", list(_exact_rows(data)))
+
+    def blocks(self) -> list[ArgumentBlock]:
+        return [block for call in self.group.calls for block in self.call_blocks(call)]
+
+    def sections(self) -> dict[str, list[tuple[str, str]]]:
+        return {
+            self.call_heading(call): [("tool", f"{call.tool} on {call.site}"), *_exact_rows(call.arguments)]
+            for call in self.group.calls
+        }
+
+    def diff(self, *, whole: bool) -> list[str]:
+        changing = (call for call in self.group.calls if call.diff)
+        return [line for call in changing for line in (f"@@ call {call.position} @@", *call.diff.split("\n"))]
+
+    def can_be_outdated(self) -> bool:
+        return any(call.diff for call in self.group.calls)
+
+    def needs_individual_approval(self) -> bool:
+        return True
+
+    def cautions(self) -> dict[str, list[str]]:
+        calls = self.group.calls
+        found = {
+            "Point of no return": [
+                f"Call {call.position} cannot be undone. Once it has run, a failure undoes nothing."
+                for call in calls
+                if call.is_pivot and call.position < len(calls) and not is_undo(calls)
+            ],
+            "Deliberate repeat": [
+                f"Call {call.position} runs again, although {call.repeat_of} made it before."
+                for call in calls
+                if call.repeat_of
+            ],
+            "Values that you cannot see": [f"Call {c.position}: {text}" for c in calls for text in c.references],
+            "Warnings": [f"Call {call.position}: {text}" for call in calls for text in call.warnings],
+            LOOKALIKE_HEADING: [
+                f"Call {c.position}: {text}" for c in calls for text in lookalike_warnings(c.arguments)
+            ],
+            "Invisible characters": [
+                f"in {name} of call {call.position}"
+                for call in calls
+                for name, text in _exact_rows(call.arguments)
+                if escape_invisible(text) != text
+            ],
+        }
+        return {heading: items for heading, items in found.items() if items}

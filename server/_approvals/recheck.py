@@ -1,0 +1,104 @@
+"""Asks a worker whether the value behind a waiting proposal's diff has changed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from execution.bus._signals import NEW_READ
+from execution.core.command import Command
+from execution.store._fleet import workers
+from execution.store._reads import reads
+from execution.store._reads.rechecks import find_recheck, found_change, request_recheck
+from execution.store.errors import StoreError
+from server._approvals.approvals import load_pending_approval
+from server._approvals.notes import approval_notes, is_too_outdated_to_run
+from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server.exits import CommandFailed
+from server.installation import Installation
+
+REPEAT_MS: Final = 30_000
+"""How often an open page asks again."""
+_CLAIM_WAIT_S: Final = 0.5
+_RESULT_WAIT_S: Final = 2.0
+_POLL_S: Final = 0.02
+_TERMINAL_WAIT_S: Final = 10.0
+_SELECTION_WAIT_S: Final = 5.0
+_TERMINAL: Final = "terminal"
+"""Who asks, because showing a proposal needs no operator's key."""
+_NOT_COMPARED: Final = "Remit could not check just now whether these changes are still current. Is `remit up` running?"
+
+
+async def recheck_diff(installation: Installation, root: Command, operator: str, *, wait: bool) -> None:
+    """Request a comparison. With `wait`, do so even if the last one is recent, and give a worker a moment to finish."""
+    store, clock = installation.store, installation.clock
+
+    async def latest() -> reads.ReadRecord | None:
+        return await store.read(lambda conn: find_recheck(conn, root.command_id, clock.now_ms()))
+
+    last = await latest()
+    is_fresh = last is not None and (bool(found_change(last)) or clock.now_ms() - last.created_at_ms < REPEAT_MS)
+    if (last is not None and last.is_open) or (is_fresh and not wait):
+        return
+    with suppress(StoreError):  # the page is still useful, and the write has its own check
+        await store.transact(lambda conn: request_recheck(conn, root, operator, clock.now_ms()), locks=reads.LOCKS)
+        installation.signals.send(NEW_READ)
+        for poll in range(int(_RESULT_WAIT_S / _POLL_S) if wait else 0):
+            await asyncio.sleep(_POLL_S)
+            last = await latest()
+            if last is None or not last.is_open or (last.worker is None and poll * _POLL_S > _CLAIM_WAIT_S):
+                return
+
+
+async def with_current_notes(installation: Installation, shown: RequestScreen) -> RequestScreen:
+    """Compare a proposal for a terminal, which cannot update itself later and so must say if no answer came."""
+    if not isinstance(shown, CustomApprovalScreen) or not shown.can_be_outdated():
+        return shown
+    store, clock, root = installation.store, installation.clock, shown.saga.root
+    is_compared = False
+    if await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
+        await recheck_diff(installation, root, _TERMINAL, wait=True)
+        is_compared = await _gets_result(installation, root, _TERMINAL_WAIT_S)
+    notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms()))
+    return replace(shown, notes=notes if is_compared else (*notes, _NOT_COMPARED))
+
+
+async def recheck_selection(installation: Installation, command_ids: Sequence[str], operator: str = _TERMINAL) -> None:
+    """Compare as many proposals as a few seconds allow. They take turns, because dry runs can lock the same rows."""
+    store, clock = installation.store, installation.clock
+    if not await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
+        return
+    loop = asyncio.get_running_loop()
+    until_s = loop.time() + _SELECTION_WAIT_S
+    for command_id in command_ids:
+        if loop.time() >= until_s:
+            return
+        with suppress(CommandFailed):  # someone has just decided it
+            shown = await load_pending_approval(installation, command_id)
+            if isinstance(shown, CustomApprovalScreen) and shown.can_be_outdated():
+                await recheck_diff(installation, shown.saga.root, operator, wait=True)
+                await _gets_result(installation, shown.saga.root, until_s - loop.time())
+
+
+async def is_outdated(installation: Installation, shown: RequestScreen) -> bool:
+    """Whether a comparison has shown that approving the proposal would write nothing."""
+    if not shown.notes:  # such a result always has a note
+        return False
+    return await installation.store.read(
+        lambda conn: is_too_outdated_to_run(conn, shown.saga, installation.clock.now_ms())
+    )
+
+
+async def _gets_result(installation: Installation, root: Command, wait_s: float) -> bool:
+    """Wait for the open request, and return whether a worker could make the comparison."""
+    for _ in range(int(wait_s / _POLL_S)):
+        last = await installation.store.read(
+            lambda conn: find_recheck(conn, root.command_id, installation.clock.now_ms())
+        )
+        if last is None or not last.is_open:
+            return last is not None and not last.error_code
+        await asyncio.sleep(_POLL_S)
+    return False

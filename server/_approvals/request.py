@@ -1,0 +1,603 @@
+"""What an approver is shown: the labelled fields, cautions and diffs of one approval request."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from execution.api._compare import DIFF_FIELD
+from execution.core._calls.check_fields import OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core._plans.groups import Reversibility
+from execution.core._plans.same_finding import has_only_own_fields
+from execution.core.command import Approval, SagaState
+from execution.core.states import State
+from execution.engine.gates import approval_subject
+from execution.proposal import CommandView
+from execution.text.invisible_chars import escape_invisible
+from execution.views.titles import command_title, undeclared_warning
+from server._approvals.argument_layout import ArgumentBlock, argument_blocks
+from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
+from server._approvals.html_text import readable_lines
+from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
+from server._approvals.pictures import ShownPicture, shown_pictures
+from server.agent_api.results import format_time
+
+if TYPE_CHECKING:
+    from execution.sagas.publishing._content.inline_images import InlineImage
+
+_SIDES: Final = ("live", "proposed")
+_NO_CATEGORY: Final = ["Uncategorized"]
+"""What WordPress reports by default for a post that was given no category."""
+_CAUTIONS: Final = {
+    "visibility_change": "Changes who can read this post",
+    "visibility": "Visibility",
+    "losses": "The site drops or changes this content",
+    "additions": "The site adds this content",
+    "warnings": "Content warnings",
+    "site_warnings": "Found on the site",
+    "hidden": "Invisible characters",
+}
+SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces", "revision"})
+"""Fields that have a section of their own on the approval screens."""
+_NOT_COMPARED: Final = frozenset(
+    {
+        *SHOWN_SEPARATELY,
+        "new_tags",
+        "settings",
+        "authorized_until",
+        "edits",
+        "inline_images",
+        "pictures",
+        "target.url_note",
+        "content_format",
+        "image_bytes",
+        "image_type",
+        "image",
+        "approvals",
+        "baseline",
+        "command_id",
+        "content_bytes",
+        "content_ref",
+        "content_sha256",
+        "difference",
+        "plan_hash",
+        "policy_hash",
+        "proposal_hash",
+        "removed",
+        "request_digest",
+        "source_ref",
+        "target.expected_version",
+        "target.mode",
+        "target.post_id",
+        "version",
+    }
+)
+"""Fields that are specific to each version, or are Remit's own notes. They are shown but not diffed."""
+FOR_MACHINES: Final = frozenset(
+    {
+        "approvals",
+        "baseline.post_id",
+        "baseline.raw_hash",
+        "baseline.version",
+        "command_id",
+        "content_bytes",
+        "content_format",
+        "content_ref",
+        "content_sha256",
+        "image.media_id",
+        "pictures.sha256",
+        "pictures.source",
+        "pictures.use",
+        "image_bytes",
+        "plan_hash",
+        "policy_hash",
+        "policy_version",
+        "proposal_hash",
+        "request_digest",
+        "source_ref",
+        "target.expected_version",
+        "target.post_id",
+        "target.site",
+    }
+)
+"""Digests and IDs, shown only with `--full`. Any field not listed here is shown by default."""
+_NAMES: Final = {
+    "title": "title",
+    "edits": "changes only",
+    "target.url": "URL",
+    "target.url_note": "URL note",
+    "post_type": "type",
+    "publish_at": "not before",
+    "publish_at_local": "site time",
+    "recipients": "notifies",
+    "webhooks": "calls webhook",
+    "reason": "reason",
+    "excerpt": "excerpt",
+    "meta_description": "meta description",
+    "categories": "categories",
+    "tags": "tags",
+    "new_tags": "creates tag",
+    "sources": "sources",
+    "featured_image": "image",
+    "featured_media": "featured image",
+    "image.url": "image on the site",
+    "pictures.url": "picture",
+    "pictures.alt": "alt text",
+    "baseline.preview": "draft",
+    "baseline.status": "current status",
+    "difference": "stored differently",
+    "removed": "removed from HTML",
+    "hidden": "hidden characters",
+    "customer": "customer",
+    "product": "product",
+    "message": "message",
+    "intent": "intent",
+    "place": "place",
+    "object_id": "object",
+    "article_id": "article",
+    "application_id": "application",
+    "version": "version",
+    "site": "site",
+    "target.mode": "action",
+    "target.slug": "slug",
+    "approvals": "approvals required",
+}
+"""Labels, in display order. Other fields follow under their own names."""
+_NOT_KEPT: Final = {
+    "slug": "The draft's slug was changed, but the post gets the proposed one.",
+    "status": "The draft's status was changed, but the post gets the proposed one.",
+    "protected": "The draft's password was changed. It applies to that draft's post only.",
+}
+LOSS_HEADING: Final = "May be lost for good"
+_WARNING_HEADING: Final = "Check before approving"
+_LISTED_DIFF_CHARS_MAX: Final = 2_000
+_MAY_REPLACE: Final = re.compile(r"write|update|replace|save|edit|patch|upload|modify|(?<![a-z])(put|set)(?![a-z])")
+"""Words in the name of a tool that probably overwrites something."""
+_EFFECTS: Final = {
+    "COMPENSABLE": "can be compensated",
+    "PIVOT": "point of no return",
+    "RETRYABLE": "retried if it fails",
+    "IRREVERSIBLE": "cannot be undone",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LiveArticle:
+    """The article that will be replaced: the same fields as a subject, and its content."""
+
+    fields: Mapping[str, Any]
+    content: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RequestScreen:
+    """One approval request of any kind. `proposed` and `live` are empty unless it has content of its own."""
+
+    approval: Approval
+    subject: dict[str, Any]
+    proposed: str
+    live: LiveArticle | None
+    saga: SagaState
+    approve_by_ms: int | None = None
+    unauthorized: str | None = None
+    """Why the command needs `remit reauthorize` as well as approval."""
+    recent: tuple[CommandView, ...] = ()
+    """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
+    high_risk: bool = False
+    kept_drafts: tuple[str, ...] = ()
+    """Notes about the drafts of earlier proposals that hold an editor's work."""
+    notes: tuple[str, ...] = ()
+    """What has happened since the proposal."""
+    held_after: str | None = None
+    """The command whose failure withdrew this one's approval. The first note then says so."""
+    undeclared: tuple[str, ...] = ()
+    """The arguments that the tool's schema does not declare."""
+
+    @property
+    def title(self) -> str:
+        """One short line that says what would change."""
+        return command_title(self.saga)
+
+    @property
+    def confirmation(self) -> str:
+        """The four digits that the approver of a high-risk request must type. Empty at lower risk."""
+        return f"{int(self.approval.content_hash, 16) % 10_000:04}" if self.high_risk else ""
+
+    @property
+    def deadline_ms(self) -> int:
+        """When the request or the command's authorization expires, whichever is first."""
+        return self.approve_by_ms or self.approval.expires_at_ms
+
+    @property
+    def slug(self) -> str:
+        """The object's short name, which is also accepted as confirmation."""
+        return self.saga.root.object_id
+
+    @property
+    def about(self) -> str:
+        """Describe the object and its site."""
+        root = self.saga.root
+        return f"{root.object_id} v{root.object_version} on {root.site}"
+
+    @property
+    def action(self) -> str:
+        """What the request does, if its kind has several actions."""
+        return ""
+
+    def document(self) -> dict[str, Any]:
+        """Return the whole request, for `--json`."""
+        return {
+            "command_id": self.approval.root_id,
+            "content_hash": self.approval.content_hash,
+            "expires_at": format_time(self.deadline_ms),
+            "subject": approval_subject(self.approval)
+            if {"revision", "settings"} & self.subject.keys()
+            else self.subject,
+            "content": self.proposed,
+            "cautions": self.cautions(),
+            "notes": list(self.notes),
+            "diff": self.diff(whole=True),
+            "changes": {name: self.difference(name, whole=True) for name in self.changes()},
+        }
+
+    def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
+        """Return a labelled row for each signed field not in `without`. Unknown fields are included too."""
+        return _fact_rows(self.subject, without)
+
+    def sections(self) -> dict[str, list[tuple[str, str]]]:
+        """Return the rows, by heading, of signed fields that `facts` leaves out."""
+        return {}
+
+    def diff(self, *, whole: bool) -> list[str]:
+        """Return the diff of what would change."""
+        return []
+
+    def text_diff(self, *, whole: bool) -> list[str]:
+        """Return the diff in its most readable form."""
+        return self.diff(whole=whole)
+
+    def cautions(self) -> dict[str, list[str]]:
+        """Return what the approver must not overlook, by heading."""
+        return {}
+
+    def needs_individual_approval(self) -> bool:
+        """Whether a bulk list would hide something."""
+        return True
+
+    def images(self) -> tuple[InlineImage, ...]:
+        """Return the stored images that the content shows."""
+        return ()
+
+    def pictures(self) -> tuple[ShownPicture, ...]:
+        """Return the pictures that the request adds."""
+        return ()
+
+    def changes(self) -> tuple[str, ...]:
+        """Return the fields that have a diff of their own."""
+        return ()
+
+    def difference(self, name: str, *, whole: bool) -> list[str]:
+        """Return the diff of one field."""
+        return unified_diff(*self.live_and_proposed_text(name), _SIDES, whole=whole)
+
+    def live_and_proposed_text(self, name: str) -> tuple[str, str]:
+        """Return one field's present and proposed value as text."""
+        return "", _flatten_fields(self.subject).get(name, "")
+
+    def has_shortened_diff(self) -> bool:
+        """Whether any diff is shortened by default."""
+        every = [
+            self.diff(whole=False),
+            self.text_diff(whole=False),
+            *(self.difference(name, whole=False) for name in self.changes()),
+        ]
+        return any(len(lines) > LINES_MAX for lines in every)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ApprovalScreen(RequestScreen):
+    """The request of a built-in intent, and its difference from the live article."""
+
+    @property
+    def slug(self) -> str:
+        """The object's short name, which is also accepted as confirmation. An article's is part of its URL."""
+        return str(self.subject["target"]["slug"] or self.saga.root.object_id)
+
+    @property
+    def action(self) -> str:
+        """What the request does: `edit`, `draft`, `publish_draft` or the target's mode. Empty if it has no target."""
+        if "edits" in self.subject:
+            return "publish_draft" if self.subject.get("status") == "publish" else "edit"
+        return "draft" if self.subject.get("status") == "draft" else self.subject.get("target", {}).get("mode", "")
+
+    def diff(self, *, whole: bool) -> list[str]:
+        """Return the diff from the live source to the proposed source."""
+        return unified_diff(self.live.content if self.live else "", self.proposed, _SIDES, whole=whole)
+
+    def text_diff(self, *, whole: bool) -> list[str]:
+        """Return the diff of the readable text, or of the source if only the markup differs."""
+        before, after = (
+            "\n".join(readable_lines(html)) for html in (self.live.content if self.live else "", self.proposed)
+        )
+        return unified_diff(before, after, _SIDES, whole=whole) or self.diff(whole=whole)
+
+    def cautions(self) -> dict[str, list[str]]:
+        """Return what the approver must not overlook, by heading."""
+        found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
+        if self.subject.get("target", {}).get("mode") == "take_over":
+            found["Overwrites content that Remit did not create"] = [
+                self.subject.get("replaces", {}).get("title", self.slug)
+            ]
+        if changed := self.subject.get("revision", {}).get("changed"):
+            found["Includes an editor's changes to the draft"] = [
+                _NOT_KEPT.get(name) or field_label(name) for name in changed
+            ]
+        found["May lack an editor's changes to an earlier draft"] = list(self.kept_drafts)
+        found["Removed from the live article"] = list(self._describe_removals())
+        texts = {"content": self.proposed, **_flatten_fields(self.subject)}
+        found["Long runs of whitespace (collapsed here, published as they are)"] = [
+            f"in {field_label(name)}" for name, text in texts.items() if collapse_whitespace(text) != text
+        ]
+        return {heading: [collapse_whitespace(item) for item in items] for heading, items in found.items() if items}
+
+    def needs_individual_approval(self) -> bool:
+        """Whether a bulk list would hide something. Additions do not count: many plugins add to every post."""
+        cautions = self.cautions().keys() - {_CAUTIONS["additions"]}
+        images = self.images() or any(one["use"] != "featured" for one in self.subject.get("pictures", ()))
+        return bool(cautions or self.subject.get("removed") or self.subject.get("new_tags") or images)
+
+    def _describe_removals(self) -> Iterator[str]:
+        """Version 1 of the publishing saga leaves omitted fields as they are."""
+        if self.live is None or self.saga.root.definition_version == 1 or "tags" not in self.subject:
+            return
+        for name, label in (("categories", "category"), ("tags", "tag")):
+            if name == "categories" and self.live.fields.get(name) == _NO_CATEGORY:
+                continue
+            for term in self.live.fields.get(name, ()):
+                if not any(_same_term(term, kept) for kept in self.subject[name]):
+                    falls_back = name == "categories" and not self.subject[name]
+                    yield f'{label} "{term}"' + (" (WordPress may assign its default category)" if falls_back else "")
+        for name in ("featured_image", "excerpt", "meta_description", "structured_data"):
+            if self.live.fields.get(name) and not self.subject.get(name):
+                yield name.replace("_", " ")
+
+    def images(self) -> tuple[InlineImage, ...]:
+        """Return the stored images that the content shows."""
+        from execution.sagas.publishing._content.inline_images import inline_images
+
+        return inline_images(self.proposed)
+
+    def pictures(self) -> tuple[ShownPicture, ...]:
+        """Return the featured image and the images that the content adds, from any source."""
+        return shown_pictures(self.subject, self.proposed, self.live.content if self.live else "")
+
+    def changes(self) -> tuple[str, ...]:
+        """Return the fields, other than the content, that differ from the live article."""
+        live, subject = (_flatten_fields(self.live.fields) if self.live else {}), _flatten_fields(self.subject)
+        known = set(self.live.fields) & set(self.subject) if self.live else set()
+        if self.live and self.live.fields.get("categories") == _NO_CATEGORY and not self.subject.get("categories"):
+            known.discard("categories")
+        names = {
+            name: None
+            for name in (*subject, *live)
+            if _first_path_segment(name) in known and _first_path_segment(name) not in _NOT_COMPARED
+        }
+        return tuple(name for name in names if name not in _NOT_COMPARED and live.get(name) != subject.get(name))
+
+    def live_and_proposed_text(self, name: str) -> tuple[str, str]:
+        """Return one field's live and proposed value as text."""
+        if self.live and name in ("categories", "tags"):
+            old, new = ("\n".join(fields.get(name) or ()) for fields in (self.live.fields, self.subject))
+            return old, new
+        before, after = _flatten_fields(self.live.fields if self.live else {}), _flatten_fields(self.subject)
+        return before.get(name, ""), after.get(name, "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CustomApprovalScreen(RequestScreen):
+    """The request of a custom intent. Values are shown as JSON, so that empty ones and their types are visible."""
+
+    @property
+    def slug(self) -> str:
+        """A wrapped tool's name, or the object's ID without the hash that some keys need."""
+        root = self.saga.root
+        readable = re.sub(r"(^key)?--[0-9a-f]{24}$", "", root.object_id) or root.object_kind
+        return wrapped_tool_name(root.command_type) or readable
+
+    def document(self) -> dict[str, Any]:
+        recent = [
+            {
+                "command_id": each.command_id,
+                "title": each.title,
+                "state": each.state,
+                "at": format_time(each.created_at_ms),
+            }
+            for each in self.recent
+        ]
+        return RequestScreen.document(self) | {"recent_calls": recent}
+
+    def diff(self, *, whole: bool) -> list[str]:
+        """Return the diffs that checks made. They are signed, so they are never shortened here."""
+        return [line for diff in self.signed_diffs() for line in diff.split("\n")]
+
+    def signed_diffs(self) -> list[str]:
+        """Return each check's unified diff."""
+        diffs = (result["data"].get(DIFF_FIELD) for result in self.subject["facts"].values())
+        return [str(diff) for diff in diffs if diff]
+
+    def possible_losses(self) -> list[str]:
+        """Return the checks' warnings about what the write may destroy unseen."""
+        warnings = (result["data"].get(WARNING_FIELD) for result in self.subject["facts"].values())
+        return [str(warning) for warning in warnings if warning]
+
+    def can_be_outdated(self) -> bool:
+        """Whether it shows a diff that a worker can compare with the present value."""
+        return bool(self.signed_diffs())
+
+    @property
+    def arguments(self) -> Mapping[str, Any]:
+        """The arguments, without the envelope of a wrapped tool."""
+        arguments: Mapping[str, Any] = self.subject["arguments"]
+        is_wrapped = wrapped_tool_name(self.saga.root.command_type) and arguments.keys() == {"arguments"}
+        return arguments["arguments"] if is_wrapped else arguments
+
+    def missing_diff_note(self) -> str:
+        """See `missing_diff_note`."""
+        results = [result["data"] for result in self.subject["facts"].values()]
+        if self.signed_diffs() or any(map(has_only_own_fields, results)):
+            return ""
+        return missing_diff_note(self.saga.root.command_type, self.arguments)
+
+    def needs_individual_approval(self) -> bool:
+        return bool(self.cautions() or self.held_after) or sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
+
+    def blocks(self) -> list[ArgumentBlock]:
+        """Return `sections` laid out for a screen that shows only this request."""
+        others = (ArgumentBlock(heading, rows) for heading, rows in self.sections().items() if heading != "Arguments")
+        return [*argument_blocks(self.arguments), *others]
+
+    def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
+        return _fact_rows(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas"})
+
+    def sections(self) -> dict[str, list[tuple[str, str]]]:
+        found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
+        for check, result in self.subject["facts"].items():
+            if DIFF_FIELD in result["data"] or has_only_own_fields(result["data"]):
+                continue
+            result = {**result, "data": {name: each for name, each in result["data"].items() if name[:6] != "remit_"}}
+            # A declared check repeats these fields in `data`, and without an ID it uses its own name.
+            shown = {"id": check, **result["data"], "data": result["data"]}
+            identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
+            found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
+        has_undo = any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
+        found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in self.subject["steps"]]
+        for saga in self.subject.get("nested_sagas", ()):
+            found[f"Nested saga {saga['name']}"] = _fact_rows(saga, ("name",))
+        return found
+
+    def cautions(self) -> dict[str, list[str]]:
+        found, arguments = {}, _exact_rows(self.subject["arguments"])
+        if losses := self.possible_losses():
+            warned = (result["data"] for result in self.subject["facts"].values() if WARNING_FIELD in result["data"])
+            found[_WARNING_HEADING if all(map(_is_undoable, warned)) else LOSS_HEADING] = losses
+        earlier = self.saga.root.repeat_of
+        never_ran = {each.command_id for each in self.recent if each.answers.executed == "no" and not each.repeat_of}
+        if earlier and earlier not in never_ran:
+            found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
+        stalled = (each for each in self.recent if not each.done and each.state != State.RUNNING)
+        unknown = [each for each in stalled if each.answers.executed == "unknown"]
+        if unknown:
+            found["Earlier calls with an unknown outcome"] = [
+                f"{each.command_id} may have taken effect. Check that this is not a retry of it." for each in unknown
+            ]
+        if hidden := [f"in {name}" for name, text in arguments if escape_invisible(text) != text]:
+            found[_CAUTIONS["hidden"]] = hidden
+        if self.undeclared:
+            found["Arguments that this tool does not have"] = [undeclared_warning(self.undeclared)]
+        if letters := lookalike_warnings(self.arguments):
+            found[LOOKALIKE_HEADING] = letters
+        return found
+
+
+def missing_diff_note(intent: str, arguments: Mapping[str, Any]) -> str:
+    """For a call without a diff, say that the old value is unknown if the call seems to overwrite one."""
+    may_replace = _MAY_REPLACE.search(intent.lower().rpartition(".")[2])
+    if not may_replace or any(block.is_diff for block in argument_blocks(arguments)):
+        return ""
+    return (
+        "Remit cannot show what this replaces, or whether it exists. "
+        "If someone changes it before the call runs, their change may be overwritten."
+    )
+
+
+def _is_undoable(data: Mapping[str, Any]) -> bool:
+    return bool(json.loads(data.get(OUTLOOK_FIELD, "{}")).get("kind") == Reversibility.UNDOABLE)
+
+
+def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for name, value in values.items():
+        listed = value if isinstance(value, list) else ()
+        for label, each in ({f"{name}[{index}]": item for index, item in enumerate(listed)} or {name: value}).items():
+            yield label, collapse_whitespace(json.dumps(each, ensure_ascii=False))
+
+
+def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
+    effect = "can be undone on request" if has_undo and step["effect"] == "PIVOT" else _EFFECTS[step["effect"]]
+    notes = [step["system"], effect, *([] if step["verified"] else ["cannot be verified"])]
+    known = ("name", "summary", "system", "effect", "verified")
+    notes += [f"{name}: {text}" for name, text in _fact_rows(dict(step), known)]
+    return f"{step['summary']} ({'; '.join(notes)})"
+
+
+def _same_term(first: str, second: str) -> bool:
+    """WordPress ignores case in names, and `Care` may be short for `Tulips > Care`."""
+    paths = (reversed(term.casefold().split(">")) for term in (first, second))
+    return all(ours.strip() == theirs.strip() for ours, theirs in zip(*paths, strict=False))
+
+
+def _flatten_fields(fields: Mapping[str, Any]) -> dict[str, str]:
+    """Flatten the fields to text, with paths such as `target.url`."""
+    found: dict[str, str] = {}
+    for name, value in fields.items():
+        inner = {f"{name}.{key}": each for key, each in value.items()} if isinstance(value, dict) else {name: value}
+        found |= {path: _field_value_as_text(each) for path, each in inner.items()}
+    return found
+
+
+def _first_path_segment(path: str) -> str:
+    return path.partition(".")[0]
+
+
+def _field_value_as_text(value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    return json.dumps(value, indent=1, ensure_ascii=False) if value not in (None, [], {}) else ""
+
+
+def _fact_rows(subject: dict[str, Any], without: Collection[str]) -> list[tuple[str, str]]:
+    """Return one row per leaf, skipping empty fields."""
+    given = ((name, value) for name, value in subject.items() if value not in (None, "", [], {}))
+    rows = [
+        leaf
+        for name, value in given
+        for leaf in _leaf_values(name, value)
+        if leaf[0] not in without and name not in without
+    ]
+    first = {name: place for place, name in enumerate(_NAMES)}
+    rows.sort(key=lambda row: first.get(row[0], len(first)))
+    lost = subject.get("difference") or ()
+    return [
+        (field_label(path) + (" (not stored by the site)" * _is_dropped_field(path, lost)), collapse_whitespace(text))
+        for path, text in rows
+    ]
+
+
+def _is_dropped_field(path: str, lost: Any) -> bool:
+    """Whether the field is dropped because core WordPress cannot store it."""
+    return path == "meta_description" and path in lost
+
+
+def field_label(path: str) -> str:
+    """Return a field's label."""
+    return _NAMES.get(path, path.removeprefix("fields.").removeprefix("settings.").replace("_", " "))
+
+
+def _leaf_values(path: str, value: Any) -> Iterator[tuple[str, str]]:
+    """Depth is bounded where proposals are read (`capabilities.strict_json`)."""
+    match value:
+        case None:
+            return
+        case dict() if value:
+            for name, inner in value.items():
+                yield from _leaf_values(f"{path}.{name}", inner)
+        case list() if value:
+            for inner in value:
+                yield from _leaf_values(path, inner)
+        case str() if value:
+            yield path, value
+        case _:
+            yield path, json.dumps(value)

@@ -1,0 +1,136 @@
+"""Compares a proposal with the earlier one that an approver sent back or rejected."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+from execution.core._calls.attachments import full_subject
+from execution.core._calls.tools import wrapped_tool_name
+from execution.core.command import Approval, Command, SagaState
+from execution.core.states import RejectionReason, State
+from execution.store._commands import registry
+from execution.store._objects import history as object_history
+from execution.store.connection import Connection
+from server._approvals.diff import read_text, unified_diff
+from server._approvals.live_article import with_revision
+from server._approvals.request import FOR_MACHINES, SHOWN_SEPARATELY, RequestScreen, _fact_rows
+from server.installation import Installation
+
+CALLS_MAX: Final = 50
+CALLS_WITHIN_MS: Final = 7 * 86_400_000
+_NOT_COMPARED: Final = FOR_MACHINES | SHOWN_SEPARATELY | {"version", "authorized_until", "baseline"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RevisionComparison:
+    """What changed since a rejection.
+
+    `changes` maps a field's label to its old and new text, and is None if the earlier values are no longer stored.
+    `same_object` is false if the earlier call has another key, so that this proposal may be unrelated to it.
+    """
+
+    rejection: Approval
+    same_object: bool
+    changes: Mapping[str, tuple[str, str]] | None
+
+    @property
+    def heading(self) -> str:
+        """Name what the proposal is compared with."""
+        name = (self.rejection.decided_by or "").removeprefix("operator:")
+        earlier = "Changes since the version" if self.same_object else "Compared with a recent call"
+        return f"{earlier} that {name} sent back"
+
+    @property
+    def note(self) -> str:
+        """Say why there is no difference to show, if there is none."""
+        if self.changes is None:
+            return "The earlier values were erased or archived."
+        return "" if self.changes else "Nothing has changed."
+
+    def diffs(self, *, whole: bool) -> dict[str, list[str]]:
+        """Return a line diff for each changed field."""
+        changes = (self.changes or {}).items()
+        return {name: unified_diff(old, new, ("earlier", "proposed"), whole=whole) for name, (old, new) in changes}
+
+    def document(self) -> dict[str, Any]:
+        """Return the comparison for `--json`."""
+        return {
+            "command_id": self.rejection.root_id,
+            "by": self.rejection.decided_by,
+            "comment": self.rejection.reason,
+            "same_object": self.same_object,
+            "changes": None if self.changes is None else self.diffs(whole=True),
+        }
+
+
+async def compare_with_rejected(at: Installation, shown: RequestScreen) -> RevisionComparison | None:
+    """Return the comparison, or None if the proposal does not follow a rejection."""
+    root = shown.saga.root
+    candidates = await at.store.read(partial(_rejected_version, root))
+    if not candidates and "arguments" in shown.subject:
+        candidates = await at.store.read(partial(_calls_awaiting_revision, root))
+    if not candidates:
+        return None
+    new, revisions = await _comparable_texts(at, root, shown.subject), []
+    for saga in candidates:
+        rejection, changes = saga.approvals[-1], None
+        if (subject := full_subject(saga, rejection)) is not None:
+            old = await _comparable_texts(at, root, with_revision(subject))
+            pairs = {name: (old.get(name, ""), new.get(name, "")) for name in new | old}
+            changes = {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+        same_object = saga.root.workflow_id == root.workflow_id
+        revisions.append(RevisionComparison(rejection=rejection, same_object=same_object, changes=changes))
+    return min(revisions, key=lambda each: (each.changes is None, len(each.changes or ())))
+
+
+def _rejected_version(root: Command, conn: Connection) -> list[SagaState]:
+    """Find the object's last rejected version, unless a later one succeeded."""
+    roots = object_history.roots_since_success(conn, root.tenant, root.workflow_id)
+    for other in sorted(roots, key=lambda each: (each.created_at_ms, each.command_id), reverse=True):
+        if other.state is State.SUCCESS:
+            break
+        if other.command_type == root.command_type and (other.error_code or "").startswith("rejected_"):
+            saga = registry.load_saga(conn, other.command_id)
+            if saga.approvals and saga.approvals[-1].state == "REJECTED":
+                return [saga]
+    return []
+
+
+def _calls_awaiting_revision(root: Command, conn: Connection) -> list[SagaState]:
+    """Find the agent's calls of this tool that await a revision, newest first. A revision may have a new key."""
+    wanted = registry.RootFilter(
+        tenant=root.tenant,
+        principal=root.principal,
+        command_type=root.command_type,
+        site=root.site,
+        since_ms=root.created_at_ms - CALLS_WITHIN_MS,
+    )
+    calls, _ = registry.page_of_roots(conn, wanted, limit=CALLS_MAX)
+    done = (call for call in calls if call.state is State.SUCCESS and (call.completed_at_ms or 0) < root.created_at_ms)
+    answered_ms = max((call.created_at_ms for call in done), default=0)
+    returned = (call for call in calls if call.error_code == RejectionReason.CHANGES_REQUESTED.code)
+    sagas = (registry.load_saga(conn, call.command_id) for call in returned)
+    return [saga for saga in sagas if answered_ms < (saga.approvals[-1].decided_at_ms or 0) <= root.created_at_ms]
+
+
+async def _comparable_texts(at: Installation, root: Command, subject: dict[str, Any]) -> dict[str, str]:
+    if "arguments" in subject:
+        arguments = subject["arguments"]
+        wrapped = wrapped_tool_name(root.command_type) and arguments.keys() == {"arguments"}
+        return dict(_arguments_as_text(arguments["arguments"] if wrapped else arguments))
+    texts: dict[str, str] = {}
+    for label, text in _fact_rows(subject, _NOT_COMPARED):
+        texts[label] = f"{texts[label]}\n{text}" if label in texts else text
+    if reference := subject.get("content_ref"):
+        texts["content"] = await read_text(at.store, reference)
+    return texts
+
+
+def _arguments_as_text(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Strings keep their line breaks, and are quoted so that "1" differs from 1."""
+    for name, value in values.items():
+        yield name, f'"{value}"' if isinstance(value, str) else json.dumps(value, indent=1, ensure_ascii=False)

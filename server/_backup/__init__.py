@@ -1,0 +1,1 @@
+"""Backs up, restores, exports and moves a home and its journal."""

@@ -1,0 +1,93 @@
+"""Moves a home's journal from SQLite to PostgreSQL. After an interruption, running it again finishes the move."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+import tomlkit
+
+from _remit import _files
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.store._drivers.engine import database_url, display_name
+from server._access.signing import ActingOperator
+from server.app import open_installation
+from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
+from server.configuration.settings import DatabaseSection, has_password
+from server.exits import CommandFailed, ExitCode
+from server.installation import Installation
+from server.journal import mark_postgresql
+from server.machine import SystemClock, UlidGenerator
+
+URL_FILE: Final = "secrets/database.url"
+
+
+def target_url(config: Config, given: str | None) -> str:
+    """Return the URL from the command line or the configuration. Raises CommandFailed, ConfigError, StoreError."""
+    configured = config.journal_url()
+    url = read_database_url(DatabaseSection.model_construct(url=given), config.home, "URL") if given else configured
+    if url is None:
+        fix = f"Pass the postgresql:// URL of an empty database, or export it as {DATABASE_URL_VARIABLE}."
+        raise CommandFailed("usage", "No PostgreSQL database is named.", fix, ExitCode.USAGE)
+    if database_url(url.value) != database_url((configured or url).value):
+        fix = f"Leave out the URL, or unset {DATABASE_URL_VARIABLE} and [database]."
+        raise CommandFailed("usage", "The URL differs from the configured database URL.", fix, ExitCode.USAGE)
+    return url.value
+
+
+def move_journal(
+    config: Config, url: str, acting: Callable[[Installation], ActingOperator], report: Callable[[int, int], None]
+) -> dict[str, int]:
+    """Copy the journal, retire the source and switch the home. Return the number of rows by table."""
+    from execution.store._maintenance.transfer import open_transfer
+
+    if not config.database.exists() or not config.database.stat().st_size:
+        fix = "Choose the home that has it with --home. A home that already uses PostgreSQL needs no move."
+        raise CommandFailed("no_sqlite_journal", f"There is no SQLite journal at {config.database}.", fix)
+    with open_transfer(config.database, url) as transfer:
+        needs_copy = transfer.check()
+    if needs_copy:
+        asyncio.run(_record_move_act(config, url, acting))
+    with open_transfer(config.database, url) as transfer:
+        if transfer.check():
+            transfer.stage(UlidGenerator().new("move"), SystemClock().now_ms(), report)
+            transfer.retire()
+        rows = transfer.activate()
+    mark_postgresql(config.home)
+    _append_database_config(config, url)
+    asyncio.run(_check_new_configuration(load_config(config.home)))
+    return rows
+
+
+async def _record_move_act(config: Config, url: str, acting: Callable[[Installation], ActingOperator]) -> None:
+    """Record the operator's act. Opening the source also freezes it if it is a restored backup."""
+    on_sqlite = replace(config, database_override=None, settings=config.settings.model_copy(update={"database": None}))
+    async with open_installation(on_sqlite, skip_invalid_intents=True) as at:
+        await acting(at).sign_and_record(at.identity.incarnation, reason=f"move to {display_name(url)}")
+
+
+async def _check_new_configuration(config: Config) -> None:
+    """Check the new configuration. This also shares the erasure list and writes the first high-water record."""
+    async with open_installation(config, skip_invalid_intents=True):
+        pass
+
+
+def _append_database_config(config: Config, url: str) -> None:
+    """Append `[database]` to remit.toml, keeping its encoding and line endings."""
+    if config.settings.database is not None:
+        return
+    section = {"url": url}
+    if config.database_override is not None and config.database_override.url_file:
+        section = {"url_file": config.database_override.url_file}
+    elif has_password(url):
+        config.path(URL_FILE).parent.mkdir(mode=0o700, exist_ok=True)
+        replace_file(config.path(URL_FILE), f"{url}\n".encode(), mode=PRIVATE_MODE)
+        section = {"url_file": URL_FILE}
+    path = (config.home / CONFIG_NAME).resolve()
+    raw = path.read_bytes()
+    encoding = _files.encoding_of(raw)
+    text, table = raw.decode(encoding), "\n" + tomlkit.dumps({"database": section})
+    text += table.replace("\n", "\r\n") if "\r\n" in text else table
+    replace_file(path, text.encode(encoding), mode=path.stat().st_mode & 0o777)

@@ -1,0 +1,1 @@
+"""Finds commands by ID or name, and reports past changes, reads and approvals."""

@@ -1,0 +1,179 @@
+"""Invites operators, and adds them once the inviter has confirmed their passkey.
+
+The invitation's terms and secret stay in the inviter's home. The link carries the secret in its fragment, which
+browsers do not send, and the browser authenticates the new passkey with it. Write access to the database is therefore
+not enough to enroll. Someone who intercepts the link cannot enroll either: the inviter needs the passkey's code, and
+gets it from the invited person.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+import shlex
+from pathlib import Path
+from typing import Final
+
+from pydantic import BaseModel, Field, ValidationError
+
+from capabilities import base64url
+from capabilities._passkeys import Passkey, registered_passkey
+from capabilities.identifiers import is_segment
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.store._access import invitations as stored
+from execution.text.timestamps import format_timestamp
+from server._people.operator_config import add_passkey, is_writable
+from server.configuration.settings import Settings
+from server.exits import CommandFailed, ExitCode
+from server.installation import Installation
+from server.machine import new_secret
+
+FOLDER: Final = "invitations"
+_DEFAULT_VALID_S: Final = 3 * 86_400
+
+
+class Invitation(BaseModel, frozen=True):
+    """`section` holds the new operator's settings. It is None if an existing operator adds a device."""
+
+    name: str
+    origin: str
+    section: dict[str, list[str]] | None
+    expires_at_ms: int
+    valid_s: int = _DEFAULT_VALID_S
+    secret: str = Field(repr=False)
+
+    @property
+    def id(self) -> str:
+        """The name by which the console and the database know the invitation."""
+        return base64url.encode(hashlib.sha256(self.secret.encode()).digest())
+
+    @property
+    def url(self) -> str:
+        """The link to send."""
+        return f"{self.origin}/join#{self.secret}"
+
+    def passkey(self, registration: str, proof: str) -> Passkey | None:
+        """Return the registered passkey if a holder of the link sent it."""
+        expected = base64url.encode(hmac.digest(self.secret.encode(), registration.encode(), "sha256"))
+        authentic = hmac.compare_digest(expected.encode(), proof.encode())
+        return registered_passkey(registration, self.id, self.origin) if authentic else None
+
+
+async def invite(at: Installation, name: str, section: dict[str, list[str]] | None, valid_s: int) -> Invitation:
+    """Create an invitation, which replaces any earlier one for that name. Raises CommandFailed."""
+    file, origin = _invitation_file(at, name), at.config.settings.console.origin()
+    if origin is None:
+        fix = "Set [console] enabled = true in remit.toml, and public_url if they will use another device."
+        raise CommandFailed("no_console", "An invitation needs the console.", fix)
+    if re.fullmatch(r"https://[0-9.:]+", origin):
+        fix = "Use a host name in [console] public_url."
+        raise CommandFailed("no_console", "Browsers do not allow passkeys at an IP address.", fix)
+    if not is_writable(at.config.home):
+        fix = "Run this as the owner of the Remit home."
+        raise CommandFailed("config_not_writable", "Adding an operator needs write access to remit.toml.", fix)
+    invitation = Invitation(
+        name=name,
+        origin=origin,
+        section=section,
+        expires_at_ms=at.clock.now_ms() + valid_s * 1000,
+        valid_s=valid_s,
+        secret=new_secret(),
+    )
+    file.parent.mkdir(mode=0o700, exist_ok=True)
+    replace_file(file, invitation.model_dump_json().encode(), mode=PRIVATE_MODE)
+    await at.store.transact(
+        lambda conn: stored.add(conn, stored.InvitationRow(invitation.id, name, invitation.expires_at_ms))
+    )
+    return invitation
+
+
+async def confirm_invitation(at: Installation, name: str, code: str) -> Passkey:
+    """Add the invited person's passkey to remit.toml if it has that code. Raises CommandFailed."""
+    invitation, passkey = await check_code(at, name, code)
+    add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), invitation.section)
+    await cancel_invitation(at, name)
+    return passkey
+
+
+async def check_code(
+    at: Installation, name: str, code: str, *, invite_command: str = "remit operator invite"
+) -> tuple[Invitation, Passkey]:
+    """Return the invitation and the passkey that was created with it, if that has the code. Raises CommandFailed."""
+    invitation = _load_invitation(_invitation_file(at, name))
+    if invitation is None:
+        fix = f"Check the name. To invite them, choose their roles and systems: see `{invite_command} --help`."
+        if name in at.config.settings.operator:
+            fix = f"{name} is already on this server, and needs no confirmation."
+        raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
+    again = f"Run `{_command_to_repeat(invitation, at.config.settings)}` for a new link."
+    if invitation.expires_at_ms <= at.clock.now_ms():
+        raise CommandFailed("invitation_expired", f"The invitation for {name} has expired.", again)
+    row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
+    if row is None or row.registration is None:
+        raise CommandFailed("invitation_unused", f"{name} has not created a passkey yet.", "Ask them to open the link.")
+    passkey = invitation.passkey(row.registration, row.proof or "")
+    if passkey is None:
+        raise CommandFailed("bad_passkey", "The stored passkey was not created with this link.", again, ExitCode.AUTH)
+    if re.sub(r"[\s-]", "", code).lower() != passkey.code.replace("-", ""):
+        fix = f"Check it with {name}. If it is correct, someone else used the link. {again}"
+        raise CommandFailed("code_differs", "Nobody was added: the code does not match.", fix, ExitCode.AUTH)
+    return invitation, passkey
+
+
+def _command_to_repeat(invitation: Invitation, settings: Settings) -> str:
+    """Return the command that creates an invitation with the same terms."""
+    section = invitation.section or {}
+    roles, intents, sites = (section.get(key, []) for key in ("roles", "intents", "sites"))
+    has_whole_systems = not sites and set(intents) <= set(settings.intent)
+    if invitation.section is None:
+        words = ["operator", "invite", invitation.name, "--add-device"]
+    elif settings.team.is_shared and has_whole_systems and set(roles) <= {"use", "approve"}:
+        words = ["people", "invite", invitation.name, *(f"--{role}" for role in roles)]
+    else:
+        words = ["operator", "invite", invitation.name, *_repeated_option("--role", roles)]
+    words += _repeated_option("--system", intents) + _repeated_option("--site", sites)
+    if invitation.valid_s != _DEFAULT_VALID_S:
+        words += ["--ttl", f"{invitation.valid_s}s"]
+    return shlex.join(["remit", *words])
+
+
+def _repeated_option(option: str, values: list[str]) -> list[str]:
+    return [word for value in values for word in (option, value)]
+
+
+async def cancel_invitation(at: Installation, name: str) -> bool:
+    """Delete an invitation. Return whether there was one."""
+    try:
+        _invitation_file(at, name).unlink()
+    except FileNotFoundError:
+        return False
+    await at.store.transact(lambda conn: stored.remove(conn, name))
+    return True
+
+
+def invitations_of(at: Installation) -> list[Invitation]:
+    """Return the unconfirmed invitations of this home."""
+    return [found for file in sorted((at.config.home / FOLDER).glob("*.json")) if (found := _load_invitation(file))]
+
+
+async def invitation_state(at: Installation, invitation: Invitation) -> str:
+    """Return `invited`, `unconfirmed` once the link was used, or `expired`."""
+    row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
+    if row is None or invitation.expires_at_ms <= at.clock.now_ms():
+        return "expired"
+    return "invited" if row.registration is None else "unconfirmed"
+
+
+def _invitation_file(at: Installation, name: str) -> Path:
+    if not is_segment(name):
+        fix = "Use lower-case letters, digits, dots and dashes."
+        raise CommandFailed("usage", f'Invalid operator name "{name}".', fix, ExitCode.USAGE)
+    return at.config.home / FOLDER / f"{name}.json"
+
+
+def _load_invitation(file: Path) -> Invitation | None:
+    try:
+        return Invitation.model_validate_json(file.read_bytes())
+    except (FileNotFoundError, ValidationError):
+        return None

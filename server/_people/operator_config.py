@@ -1,0 +1,159 @@
+"""Adds and removes operators and passkeys in remit.toml, the only list of operators.
+
+Workers and consoles reload that list when the file changes. Comments, encoding and line endings are kept.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import tomllib
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+import tomlkit
+
+from _remit import _files, _platform
+from capabilities._passkeys import Passkey
+from capabilities.errors import KeyFileError
+from capabilities.keyfile import replace_file
+from server._permissions.operators import named_operator, operators_with_role
+from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, ConfigError, parse_settings
+from server.configuration.roles import OperatorRole
+from server.configuration.settings import Settings
+from server.exits import CommandFailed
+
+
+def is_writable(home: Path) -> bool:
+    """Whether this process can replace remit.toml."""
+    path = (home / CONFIG_NAME).resolve()
+    return os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
+
+
+def add_passkey(home: Path, name: str, passkey: Passkey, added: str, new: Mapping[str, Any] | None = None) -> None:
+    """Add a passkey to an operator, or create the operator with the settings in `new`. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        for owner, section in settings.operator.items():
+            if any(passkey.id == each.id or passkey.public_key == each.public_key for each in section.passkeys):
+                raise CommandFailed("passkey_exists", f"This passkey already belongs to {owner}.")
+        if new is None:
+            named_operator(settings, name)
+        elif name in settings.operator:
+            fix = f"Run `remit operator invite {name} --add-device`, or invite them under another name."
+            raise CommandFailed("operator_exists", f"Operator {name} was added after this invitation.", fix)
+        else:
+            document.setdefault("operator", {})
+            document["operator"][name] = dict(new)
+        set_passkeys(document, name, [*_configured_passkeys(settings, name), {**asdict(passkey), "added": added}])
+
+    edit_config(home, edit_document)
+
+
+def remove_passkey(home: Path, name: str, code: str) -> None:
+    """Remove the operator's passkey with that code. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        codes = [each.passkey().code for each in settings.operator[named_operator(settings, name)].passkeys]
+        if code not in codes:
+            raise CommandFailed("unknown_passkey", f'{name} has no passkey "{code}".', "Run `remit operator ls`.")
+        entries = zip(codes, _configured_passkeys(settings, name), strict=True)
+        set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
+
+    edit_config(home, edit_document)
+
+
+def require_passkey(home: Path, name: str) -> None:
+    """Stop the operator's key file from approving. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        origin = settings.console.origin()
+        if not any(
+            origin in (None, each.origin) for each in settings.operator[named_operator(settings, name)].passkeys
+        ):
+            fix = f"Create one after `remit login`, or with `remit operator invite {name} --add-device`."
+            raise CommandFailed(
+                "passkey_missing", f"{name} has no passkey for this console, so could not approve.", fix
+            )
+        document["operator"][name]["key_approves"] = False
+
+    edit_config(home, edit_document)
+
+
+def replace_key(home: Path, name: str, public_key: str) -> None:
+    """Give an operator another key. What the old one signed is no longer valid. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document["operator"][named_operator(settings, name)]["key"] = public_key
+
+    edit_config(home, edit_document)
+
+
+def remove_operator(home: Path, name: str, *, dry_run: bool = False) -> None:
+    """Remove an operator, unless nobody else could issue tokens or approve. Raises CommandFailed."""
+    fix = f"Add a replacement first. To block a device now, run `remit operator remove {name} --passkey CODE`."
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        named_operator(settings, name)
+        for role in (OperatorRole.ISSUE, OperatorRole.APPROVE):
+            if operators_with_role(settings, role) == (name,):
+                raise CommandFailed("operator_needed", f"{name} is the only operator with the {role} role.", fix)
+        del document["operator"][name]
+
+    try:
+        if dry_run and is_writable(home):
+            _changed_config(home / CONFIG_NAME, edit_document)
+        else:
+            edit_config(home, edit_document)
+    except ConfigError as error:
+        raise CommandFailed("operator_needed", f"{name} was not removed: {error.problem}.", fix) from None
+
+
+def _configured_passkeys(settings: Settings, name: str) -> list[dict[str, str]]:
+    return [each.model_dump() for each in settings.operator[name].passkeys] if name in settings.operator else []
+
+
+def set_passkeys(document: Any, name: str, entries: list[dict[str, str]]) -> None:
+    array = tomlkit.array()
+    array.extend(entries)
+    document["operator"][name]["passkeys"] = array.multiline(bool(entries))
+
+
+def edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
+    path = (home / CONFIG_NAME).resolve()
+    unwritable = CommandFailed("config_not_writable", f"Cannot write {path}.", "Run this as the owner of that file.")
+    if not is_writable(home):
+        raise unwritable
+    # Without the lock, a concurrent enrollment could write back an operator who was just removed.
+    lock = os.open(path.with_name(f".{CONFIG_NAME}.lock"), os.O_CREAT | os.O_RDWR, 0o600)
+    try:
+        _platform.lock_file(lock, wait=True)
+        before = path.stat()
+        replace_file(path, _changed_config(path, change), mode=stat.S_IMODE(before.st_mode))
+        with suppress(PermissionError):  # workers may read the file as its owner or through its group
+            os.chown(path, before.st_uid, before.st_gid)
+            os.chown(lock, before.st_uid, before.st_gid)
+    except KeyFileError:
+        raise unwritable from None
+    finally:
+        os.close(lock)
+
+
+def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> bytes:
+    raw = _files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
+    text, encoding = _files.decode(raw, path), _files.encoding_of(raw)
+    settings = parse_settings(text, path)
+    document, expected = tomlkit.parse(text), tomllib.loads(text)
+    change(document, settings)
+    change(expected, settings)
+    text = tomlkit.dumps(document)
+    parse_settings(text, path)  # never write a file that cannot be loaded
+    if tomllib.loads(text) != expected:
+        fix = "Write each operator as an [operator.NAME] section and try again."
+        raise CommandFailed("config_not_writable", f"Cannot edit the operators in {path} safely.", fix)
+    original = raw.decode(encoding)
+    mark = "\ufeff" if original.startswith("\ufeff") else ""
+    return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)

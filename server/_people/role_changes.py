@@ -1,0 +1,90 @@
+"""Changes what people and their agents may do, and ends the sign-ins that a change no longer allows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from capabilities.resources import AGENT_PREFIX
+from execution.store._access import authority, refresh_tokens
+from execution.store._commands import acts
+from execution.store.connection import Connection
+from server._access import tokens
+from server._people.operator_config import edit_config
+from server._permissions.operators import known_operators, named_operator, operators_with_role
+from server.configuration.loader import load_config
+from server.configuration.roles import OperatorRole, OperatorVerb
+from server.configuration.settings import OperatorSection, Settings
+from server.exits import CommandFailed, ExitCode
+from server.installation import Installation
+
+_OPEN_DECISIONS_MAX: Final = 1_000_000
+
+
+def change_access(
+    home: Path, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
+) -> OperatorSection:
+    """Give or take those roles, and replace the person's limits unless `limits` is None. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        before = settings.operator[named_operator(settings, name)]
+        after = [role.value for role in OperatorRole if roles.get(role, role in before.roles)]
+        if before.sso is not None and before.sso.follows_groups:
+            _check_only_ends_confirmation(settings, name, roles, limits)
+        elif not after:
+            fix = f"To end their access, run `remit people remove {name}`."
+            raise CommandFailed("usage", f"{name} would have no role left.", fix, ExitCode.USAGE)
+        if OperatorRole.APPROVE not in after and operators_with_role(settings, OperatorRole.APPROVE) == (name,):
+            raise CommandFailed("operator_needed", f"Only {name} can approve.", "Add another approver first.")
+        section = document["operator"][name]
+        section["roles"] = after
+        if limits is not None:
+            for key in ("intents", "sites", "use_systems"):
+                section.pop(key, None)
+            section.update(limits)
+
+    edit_config(home, edit_document)
+    return load_config(home).settings.operator[name]
+
+
+def _check_only_ends_confirmation(
+    settings: Settings, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
+) -> None:
+    """Refuse a change that the person's groups would override."""
+    is_trusted = settings.sso is not None and settings.sso.trust_approvers
+    if is_trusted or limits is not None or roles != {OperatorRole.APPROVE: False}:
+        fix = f"Change their groups at the provider. Confirm an approver with `remit sso confirm {name} CODE`."
+        raise CommandFailed("sso_decides", f"Single sign-on decides the access of {name}.", fix, ExitCode.USAGE)
+
+
+def set_team_rules(home: Path, which: str) -> None:
+    """Set `[team] rules`. Raises CommandFailed."""
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document.setdefault("team", {})
+        document["team"]["rules"] = which
+
+    edit_config(home, edit_document)
+
+
+async def sign_out_excess_agents(at: Installation, name: str) -> list[str]:
+    """End the access that this person signed but could not sign now. Return the agents' names.
+
+    The issuer already refuses to renew their tokens. This makes the gateway refuse the current ones too.
+    """
+    operators, now_ms = known_operators(load_config(at.config.home).settings), at.clock.now_ms()
+
+    def sign_out(conn: Connection) -> list[str]:
+        agents = set()
+        for decision in authority.list_decisions(conn, at.tenant, _OPEN_DECISIONS_MAX, open_at_ms=now_ms):
+            if decision.opened_by != f"operator:{name}":
+                continue
+            act = acts.find(conn, decision.decision_id)
+            if act and act.verb == OperatorVerb.DECISION_OPEN and not tokens.is_signed(decision, act, operators):
+                authority.close_decision(conn, decision.decision_id, by="issuer", now_ms=now_ms)
+                refresh_tokens.disconnect(conn, decision.decision_id)
+                agents.add(act.subject.removeprefix(AGENT_PREFIX))
+        return sorted(agents)
+
+    return await at.store.transact(sign_out)

@@ -1,0 +1,1 @@
+"""Shows what a proposal would do, without storing or running it."""

@@ -1,0 +1,1 @@
+"""What an operator does with an existing command: rule on it, undo, repeat, reauthorize or erase it."""

@@ -1,0 +1,184 @@
+"""Proposals made by operators: repeats and withdrawals. They need no token but pass the usual admission checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from capabilities.issuer import DecisionOutcome, RiskClass
+from execution.admission.repeat import GRANT_S, build_repeat_proposal, operator_proposer
+from execution.core.command import SagaState
+from execution.core.events import canonical
+from execution.core.identity import ARTICLE
+from execution.policy.approvers import approvers_needed, proposers
+from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
+from execution.store._access import authority
+from execution.store.connection import Connection
+from server._history.lookup import find_status, saga_of
+from server._permissions.operators import approvers_for, check_others_approve, known_operators
+from server.agent_api.errors import intake_refusal
+from server.configuration.roles import OperatorVerb
+from server.exits import CommandFailed
+from server.installation import Installation
+from server.intents.registry import policy_hash
+
+
+async def repeat_command(at: Installation, command_id: str, *, operator: str, reason: str) -> AcceptedProposal:
+    """Start the next generation of a command. Raises CommandFailed if admission refuses it."""
+    saga = await saga_of(at, command_id)
+    await _check_others_approve(at, saga, operator)
+    now_ms = at.clock.now_ms()
+    try:
+        return await propose(
+            at, *build_repeat_proposal(saga, at.catalog, operator=operator, reason=reason, now_ms=now_ms)
+        )
+    except CommandFailed as error:
+        raise CommandFailed(
+            error.code, f"{error.message} {(await find_status(at, command_id)).say_to_user}", error.fix
+        ) from None
+
+
+async def _check_others_approve(at: Installation, saga: SagaState, operator: str) -> None:
+    """Check that enough approvers remain: an operator cannot approve their own repeat of a high-risk command."""
+    decision = await at.store.read(lambda conn: authority.find_decision(conn, saga.root.decision_id))
+    least = at.catalog.risk_minimum(saga.root)
+    if RiskClass.HIGH in (least.risk, None if decision is None else decision.risk_class):
+        people = max(approvers_needed(saga), least.approvals)
+        among = approvers_for(at.config.settings, saga.root)
+        check_others_approve(at.config.settings, (*proposers(saga), operator), people, among=among)
+
+
+async def publication_to_withdraw(at: Installation, command_id: str) -> SagaState:
+    """Return the publication to withdraw. Raises CommandFailed if the command is not about an article."""
+    found = await saga_of(at, command_id)
+    if found.root.object_kind != ARTICLE:
+        fix = "To end a service, change it in your business database, then run `remit audit --open-reviews`."
+        raise CommandFailed(
+            "not_an_article", f"Command {command_id} did not publish an article. Only articles can be withdrawn.", fix
+        )
+    return found
+
+
+async def withdraw(at: Installation, command_id: str, *, operator: str, reason: str) -> AcceptedProposal:
+    """Propose withdrawing a published article. Raises CommandFailed if admission refuses it.
+
+    A decision that allows no tokens is recorded first. If there are other operators, one of them must approve.
+    """
+    from execution.sagas.withdrawal.saga import withdrawal_proposal
+
+    publication, now_ms = await publication_to_withdraw(at, command_id), at.clock.now_ms()
+    decision = _withdrawal_decision(at, publication, operator=operator, reason=reason, now_ms=now_ms)
+    await at.store.transact(lambda conn: authority.open_decision(conn, decision))
+    used = False
+    try:
+        proposer = operator_as_proposer(at, operator, decision.decision_id, publication.root.site)
+        accepted = await propose(at, withdrawal_proposal(publication, reason=reason), proposer)
+        used = not accepted.deduplicated
+    finally:
+        if not used:
+            await at.store.transact(
+                partial(_close_unused_decision, decision_id=decision.decision_id, by=operator, now_ms=now_ms)
+            )
+    return accepted
+
+
+def operator_as_proposer(at: Installation, operator: str, decision_id: str, site: str | None = None) -> Proposer:
+    """Return the proposer for an operator's own proposal. Colleagues who cannot approve on `site` do not count."""
+    known = known_operators(at.config.settings)
+    excluded = [
+        name
+        for name, other in known.items()
+        if name != operator and site and not (OperatorVerb.APPROVE in other.may and other.covers("publish", site))
+    ]
+    return operator_proposer(
+        operator,
+        tenant=at.tenant,
+        principal=operator,
+        decision_id=decision_id,
+        four_eyes=len(at.config.settings.operator) - len(excluded) > 1,
+        now_ms=at.clock.now_ms(),
+    )
+
+
+def _close_unused_decision(conn: Connection, decision_id: str, by: str, now_ms: int) -> None:
+    authority.close_decision(conn, decision_id, by=by, now_ms=now_ms)
+
+
+def _withdrawal_decision(
+    at: Installation, publication: SagaState, *, operator: str, reason: str, now_ms: int
+) -> authority.StoredDecision:
+    root = publication.root
+    return authority.StoredDecision(
+        decision_id=at.ids.new("dec"),
+        tenant=at.tenant,
+        opened_by=operator,
+        intents=canonical(["withdraw"]),
+        resources=canonical([root.target_resource]),
+        evidence=canonical([reason] if reason else []),
+        risk_class=RiskClass.HIGH.value,
+        policy_hash=policy_hash(at.config),
+        outcome=DecisionOutcome.APPROVED.value,
+        opened_at_ms=now_ms,
+        valid_until_ms=now_ms + GRANT_S * 1000,
+        tokens_max=0,
+        uses_max=1,
+    )
+
+
+async def propose(at: Installation, proposal: Proposal, proposer: Proposer) -> AcceptedProposal:
+    """Submit a proposal to admission."""
+    with explain_intake_refusals():
+        try:
+            return await at.intake().propose(proposal, proposer)
+        except IntakeRefused as error:
+            if not is_for_another_reason(error, proposal):
+                raise
+            said = f"This withdrawal was already requested as {error.command_id}, with a different reason."
+            fix = (
+                f"Check it with `remit why {error.command_id}`. Once it has ended, you can retry it with `remit "
+                f"repeat {error.command_id}`."
+            )
+            raise CommandFailed(error.code, said, fix) from None
+
+
+def is_for_another_reason(error: IntakeRefused, proposal: Proposal) -> bool:
+    """Whether the same withdrawal was already requested with a different reason."""
+    from execution.sagas.withdrawal.saga import WITHDRAW
+
+    return error.code == "idempotency_conflict" and proposal.intent == WITHDRAW and error.command_id is not None
+
+
+@contextmanager
+def explain_intake_refusals() -> Iterator[None]:
+    """Convert an admission refusal into CommandFailed."""
+    try:
+        yield
+    except IntakeRefused as error:
+        found = intake_refusal(error)
+        known = f" Related command: {error.command_id}." if error.command_id else ""
+        said = f"The request was refused: {error.code.replace('_', ' ')}.{known}"
+        raise CommandFailed(error.code, said, _FIXES.get(error.code, found.fix)) from None
+
+
+_FIXES = {
+    "earlier_version_in_doubt": (
+        "Another version may have been published. Wait until `remit ls` shows it as finished, then try again."
+    ),
+    "frozen": "A freeze blocks this request. Run `remit freeze ls` for details.",
+    "not_live": "Use the command that published the live version. Find it with `remit ls`.",
+    "not_repeatable_yet": (
+        "The command is unfinished or its outcome is unknown. Wait until `remit ls` shows it as finished."
+    ),
+    "payload_missing": (
+        "The content was erased or archived. If it was archived, run `remit archive restore COMMAND` first."
+    ),
+    "repeat_of_not_newest": (
+        "The command has already been repeated. Find the latest repeat with `remit ls` and use that ID."
+    ),
+    "revoked": (
+        "The agent, decision or client behind this command was revoked. Submit a new proposal with a valid token."
+    ),
+    "withdrawal_under_way": "A withdrawal of this article is already in progress. Find it with `remit ls`.",
+    "stale_version": "The same or a newer version is already live or in progress, so there is nothing to repeat.",
+}

@@ -1,0 +1,79 @@
+"""Undos that operators propose. They need no token, and wait for an approval like any other proposal."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from execution.admission.repeat import operator_proposer
+from execution.api._undo_requests import undo_request
+from execution.core._calls.undo import ALREADY_UNDONE, UNDER_WAY
+from execution.core.command import Command, parse_params
+from execution.core.states import State
+from execution.proposal import IntakeRefused, Proposer
+from execution.store._objects.undone import undone_by
+from server._history.lookup import saga_of
+from server._repair.proposals import _check_others_approve, propose
+from server.exits import CommandFailed
+from server.installation import Installation
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProposedUndo:
+    """`left` has a sentence for each call of a plan that stays as it is."""
+
+    command_id: str
+    undoes: str
+    deduplicated: bool
+    left: Sequence[str] = ()
+
+
+async def undo_obstacle(at: Installation, command_id: str) -> str | None:
+    """Return None if the command can be undone. Otherwise return why not, or "" if that goes without saying."""
+    root = (await saga_of(at, command_id)).root
+    try:
+        await at.store.read(partial(undo_request, catalog=at.catalog, root_id=root.command_id))
+    except IntakeRefused as error:
+        return error.detail if root.state is State.SUCCESS and error.code != ALREADY_UNDONE else ""
+    return "" if await at.store.read(partial(undone_by, root=root)) else None
+
+
+async def start_undo(at: Installation, command_id: str, *, operator: str) -> ProposedUndo:
+    """Propose the undo of a command or a plan, or return the one that exists. Raises CommandFailed."""
+    saga = await saga_of(at, command_id)
+    root_id = saga.root.command_id
+    await _check_others_approve(at, saga, operator)
+    try:
+        found = await at.store.read(partial(undo_request, catalog=at.catalog, root_id=root_id))
+        proposers = [_proposer(root, operator, at.clock.now_ms()) for root, _ in found.calls]
+        proposal, proposer = await at.store.read(partial(found.as_proposal, proposers=proposers))
+    except IntakeRefused as error:
+        if error.code == UNDER_WAY and error.command_id:
+            return ProposedUndo(command_id=error.command_id, undoes=root_id, deduplicated=True)
+        fix = f"See what it did with `remit status {root_id}`."
+        raise CommandFailed(error.code, f"Cannot undo {root_id}. {error.detail}".strip(), fix) from None
+    accepted = await propose(at, proposal, proposer)
+    return ProposedUndo(
+        command_id=accepted.command_id, undoes=root_id, deduplicated=accepted.deduplicated, left=found.left
+    )
+
+
+async def propose_undo(at: Installation, command_id: str, *, operator: str) -> str:
+    """Like `start_undo`, and return the undo's ID."""
+    return (await start_undo(at, command_id, operator=operator)).command_id
+
+
+def _proposer(original: Command, operator: str, now_ms: int) -> Proposer:
+    """The undo belongs to the original's agent, who can then see it, and needs as many approvers."""
+    params = parse_params(original.params)
+    return operator_proposer(
+        operator,
+        tenant=original.tenant,
+        principal=original.principal,
+        decision_id=original.decision_id,
+        chain=tuple(params["chain"]),
+        four_eyes=params["four_eyes"],
+        approvals=params["approvals_required"],
+        now_ms=now_ms,
+    )

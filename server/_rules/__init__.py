@@ -1,0 +1,1 @@
+"""Creates, checks and revokes the rules that approve calls within limits."""

@@ -1,0 +1,1 @@
+"""Creates and upgrades a home, installs its service, and removes wrapped servers from it."""

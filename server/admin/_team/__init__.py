@@ -1,1 +1,0 @@
-"""The people of a shared server: whose agent is whose, what each person can do, and their removal."""
