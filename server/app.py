@@ -24,14 +24,14 @@ from execution.store.incarnation import (
 )
 from execution.store.writer import Store
 from execution.views.status import StatusReader
-from server._wakeups import OccasionalSender
+from server._connections.database_clock import journal_clock
+from server._connections.journal import mark_postgresql, open_journal
+from server._connections.wakeups import OccasionalSender
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
-from server.database_clock import journal_clock
 from server.installation import Installation, throttle_rules
 from server.jobs.restore_check import RestoreCheck
-from server.journal import mark_postgresql, open_journal
 from server.machine import SystemClock, SystemJitter, UlidGenerator, new_secret
 
 __all__ = [

@@ -1242,6 +1242,8 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "server._backup.export_home": {"Export": "ExportedHome"},
     "server._backup.move": {"Confirmation": "MoveConfirmation"},
+    "server._children.child_processes": {"Child": "SupervisedChild", "Children": "ChildSupervisor"},
+    "server._children.sandbox_process": {"command": "sandbox_command", "end": "stop_sandbox", "start": "start_sandbox"},
     "server._clients.config": {
         "Host": "McpHost",
         "Reach": "GatewayConnection",
@@ -1264,6 +1266,12 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "publication": "preview_publication",
         "repetition": "preview_repeat",
         "withdrawal": "preview_withdrawal",
+    },
+    "server._processes.processes": {
+        "run_connect": "server.transport._connect:run_connect",
+        "GRACE_WORKER_S": "remit._compat.serving:GRACE_WORKER_S",
+        "over_http": "http_transport",
+        "over_stdio": "stdio_transport",
     },
     "server._repair.apply_act": {
         "carry_out": "apply_signed_act",
@@ -1402,7 +1410,6 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "from_server": "skeleton_from_server",
         "usage": "usage_error",
     },
-    "server.child_processes": {"Child": "SupervisedChild", "Children": "ChildSupervisor"},
     "server.cli.acts": {"acts": "list_acts"},
     "server.cli.approval_view": {"answers": "render_decision_commands", "rendered": "render_approval"},
     "server.cli.bulk_approvals": {"Item": "BulkApprovalItem"},
@@ -1756,14 +1763,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "server.jobs.supervisor": {"kept_up": "restart_on_failure"},
     "server.machine": {"SystemChance": "SystemJitter", "Ulids": "UlidGenerator"},
     "server.observability.logs": {"PeopleFormatter": "TerminalFormatter"},
-    "server.processes": {
-        "run_connect": "server.transport._connect:run_connect",
-        "GRACE_WORKER_S": "remit._compat.serving:GRACE_WORKER_S",
-        "over_http": "http_transport",
-        "over_stdio": "stdio_transport",
-    },
     "server.rate_limit": {"ConcurrencyLimiter.give": "release", "Places": "ConcurrencyLimiter", "Rates": "RateLimiter"},
-    "server.sandbox_process": {"command": "sandbox_command", "end": "stop_sandbox", "start": "start_sandbox"},
     "server.transport.forms": {"body_of": "read_body", "form_of": "read_form"},
     "server.transport.health": {"Health": "HealthEndpoints"},
     "server.transport.http_guard": {

@@ -71,6 +71,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server._access.tokens": ("execution.ports._reads:DEFAULT_SCOPE",),
     "server._approvals.approvals": ("execution.sagas.publishing._steps.draft_revision:revised_subject",),
     "server._history.lookup": ("server._history.read_log:find_read",),
+    "server._processes.processes": ("adapters.transport.network:Proxy", "pathlib:Path", "server.app:open_installation"),
     "server._repair.proposals": (
         "execution.sagas.withdrawal.saga:WITHDRAW",
         "execution.sagas.withdrawal.saga:withdrawal_proposal",
@@ -213,7 +214,6 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.loader:ConfigSecret",
         "server.configuration.settings:LogLevel",
     ),
-    "server.processes": ("adapters.transport.network:Proxy", "pathlib:Path", "server.app:open_installation"),
     "server.transport.mcp_server": (
         "server.agent_api.results:CommandStatus",
         "server.agent_api.tools:GatewayTools",

@@ -13,12 +13,12 @@ from _remit import _files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
+from server._connections.journal import mark_postgresql
 from server.app import open_installation
 from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
 from server.configuration.settings import DatabaseSection, has_password
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
-from server.journal import mark_postgresql
 from server.machine import SystemClock, UlidGenerator
 
 URL_FILE: Final = "secrets/database.url"

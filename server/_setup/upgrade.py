@@ -22,11 +22,11 @@ from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_without_migrating, stored_version
+from server._connections.journal import check_switch
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.intents.registry import build_catalog
 from server.jobs import schedule
-from server.journal import check_switch
 
 TURN_S: Final = 60.0
 """Interval between checks. A command overdue by more than this counts as stranded."""

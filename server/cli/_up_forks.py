@@ -13,17 +13,17 @@ from pathlib import Path
 from typing import Final
 
 from capabilities.details import GrantAction
-from server import _fork_server
-from server._fork_server import ForkServer, Role
+from server._children import fork_server as _fork_server
+from server._children.fork_server import ForkServer, Role
 from server.configuration.loader import Config, ConfigError, load_config
 
 _EVERY_HOME: Final = (
     "server.cli.up",
     "server.cli.renewal",
     "server.cli._up_notices",
-    "server.child_processes",
+    "server._children.child_processes",
     "server.app",
-    "server.processes",
+    "server._processes.processes",
     "server.doctor",
     "server.intents.registry",
     "server.intents.sharing",

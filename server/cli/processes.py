@@ -57,9 +57,9 @@ def serve(
     as_json: JsonOption = False,
 ) -> None:
     """Run the MCP gateway and a worker."""
+    from server._processes.processes import GRACE_EMBEDDED_S, http_transport, run_gateway, stdio_transport
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import GRACE_EMBEDDED_S, http_transport, run_gateway, stdio_transport
 
     config = load_config(home, token_file=token_file, http_host=host, http_port=port)
     section = config.settings.http
@@ -198,9 +198,9 @@ def worker(
     ] = "127.0.0.1",
 ) -> None:
     """Run a worker that executes accepted commands."""
+    from server._processes.processes import run_worker
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import run_worker
 
     config = load_config(home)
     listener = None if health_port is None else bind_listener(health_host, health_port, "--health-port")
@@ -213,9 +213,9 @@ def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
     Clients are registered as [client.NAME] in remit.toml and authenticate with their own key (OAuth 2.1 client
     credentials).
     """
+    from server._processes.processes import run_issuer
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import run_issuer
 
     config = load_config(home)
     section = config.settings.token_endpoint
@@ -232,10 +232,10 @@ def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
     Operators log in and sign their actions with their own passkey or key file.
     """
+    from server._processes.processes import run_console
     from server.cli.output import text_line
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import run_console
 
     config = load_config(home)
     section = config.settings.console
@@ -274,8 +274,8 @@ def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Run fake WordPress, mail and other services for testing."""
     import os
 
+    from server._children.sandbox_process import is_listening, sandbox_command
     from server.configuration.loader import child_environment, load_config
-    from server.sandbox_process import is_listening, sandbox_command
 
     config = load_config(home)
     if is_listening(config):

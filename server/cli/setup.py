@@ -241,10 +241,10 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """
     from execution.store.migrate import check_migratable
     from execution.store.migrate import migrate as bring
+    from server._connections.journal import check_switch
     from server.configuration.loader import load_config
     from server.intents.ports import make_tables
     from server.jobs.archive import archive_folder
-    from server.journal import check_switch
 
     config = load_config(home)
     asyncio.run(check_switch(config))

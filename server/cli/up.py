@@ -50,7 +50,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from capabilities.issuer import DecisionRecord
-    from server.child_processes import ChildSupervisor
+    from server._children.child_processes import ChildSupervisor
     from server.cli._up_servers import RestartRequests
     from server.cli.renewal import TokenRenewal
     from server.configuration.loader import Config
@@ -270,9 +270,9 @@ def _wait_for_journal(home: Path | None) -> bool:
     config = load_config(home)
     if not config.uses_postgresql or _is_running(config):
         return True
-    from server._journal_wait import JournalWait
+    from server._processes.journal_wait import JournalWait
+    from server._processes.processes import stop_on_signals
     from server.doctor.files import refuse_if_writable_by_others
-    from server.processes import stop_on_signals
 
     async def wait() -> bool:
         return await JournalWait(config=config, stop=stop_on_signals(), alerts=True).without_opening()
@@ -377,7 +377,7 @@ class UpSession:
 
     async def run(self, verbose: bool) -> bool:
         """Serve until Ctrl-C or SIGTERM. Returns True if another `remit up` asked for a restart instead."""
-        from server.child_processes import ChildSupervisor
+        from server._children.child_processes import ChildSupervisor
         from server.cli._up_forks import fork_server
 
         log.setLevel(logging.DEBUG)

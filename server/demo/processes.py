@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 
 from _remit import _platform
 from _remit._import_path import RUN_MODULE
-from server import _subprocesses
+from server._children import subprocesses
 from server.configuration.loader import child_environment
 from server.exits import CommandFailed
 
@@ -23,8 +23,8 @@ COMMAND_MAX_S: Final = 180.0
 """Generous, because a busy machine can take a minute to start a process."""
 END_MAX_S: Final = 8.0
 """Longer than the 6.5 s that the agent's MCP client may need to stop its gateway, which would otherwise outlive it."""
-POLL_S: Final = _subprocesses.POLL_S
-LINE_BYTES_MAX: Final = _subprocesses.LINE_BYTES_MAX
+POLL_S: Final = subprocesses.POLL_S
+LINE_BYTES_MAX: Final = subprocesses.LINE_BYTES_MAX
 LOG_LINES_SHOWN: Final = 6
 
 
@@ -65,13 +65,13 @@ class DemoProcess:
 
     async def until(self, condition: Callable[[], bool], within_s: float = START_MAX_S) -> None:
         """Wait for `condition`. Raises CommandFailed on timeout or if the process exits first."""
-        if failure := await _subprocesses.startup_failure(self.process, condition, within_s):
+        if failure := await subprocesses.startup_failure(self.process, condition, within_s):
             raise self.failure(failure)
 
     def check(self) -> None:
         """Raise CommandFailed if the process has exited."""
         if self.process.returncode is not None:
-            raise self.failure(_subprocesses.describe_exit(self.process.returncode))
+            raise self.failure(subprocesses.describe_exit(self.process.returncode))
 
     async def kill(self) -> None:
         """Send SIGKILL, so that the process cannot clean up."""
@@ -85,9 +85,9 @@ class DemoProcess:
         try:
             if self.process.stdin is not None:
                 self.process.stdin.close()
-            await _subprocesses.terminate(self.process, END_MAX_S)
+            await subprocesses.terminate(self.process, END_MAX_S)
         except asyncio.CancelledError:  # a second Ctrl-C
-            _subprocesses.kill(self.process)
+            subprocesses.kill(self.process)
             raise
         await self.process.wait()
 
@@ -121,7 +121,7 @@ class DemoProcesses:
         """Start a process with piped stdin and stdout, in its own session so that Ctrl-C reaches only the demo."""
         log = self.folder / f"{len(self.children):02}-{name.replace(' ', '-')}.log"
         with log.open("wb") as errors:
-            process = await _subprocesses.start(
+            process = await subprocesses.start(
                 words,
                 child_environment(),
                 stdout=asyncio.subprocess.PIPE,

@@ -13,6 +13,7 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
+from server._children.sandbox_process import is_listening
 from server.app import open_for_inspection
 from server.configuration._isolation import former_home
 from server.configuration.home_role import has_role
@@ -40,7 +41,6 @@ from server.doctor._connectors import check_connectors
 from server.doctor.report import BoundReport, CheckResult, DoctorReport, LookupReport, label_symptoms
 from server.installation import Installation
 from server.machine import SystemClock
-from server.sandbox_process import is_listening
 
 __all__ = ["DoctorReport", "run_checks", "startup_checks"]
 

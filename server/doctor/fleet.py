@@ -9,7 +9,7 @@ import anyio
 from execution.bus.network import TIMEOUT_S, run_capturing_error
 from execution.ports import Severity, Symptom
 from execution.store._fleet import workers
-from server.bus import bus_server
+from server._connections.bus import bus_server
 from server.configuration.loader import ConfigError
 from server.installation import Installation
 

@@ -18,10 +18,10 @@ from execution.store._commands.registry import PageCursor
 from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from server._children.sandbox_process import is_listening
 from server.configuration.loader import Config, ConfigError
 from server.installation import Installation
 from server.jobs import schedule
-from server.sandbox_process import is_listening
 
 ACTOR: Final = "audit"
 TOLD: Final = "audit_told"

@@ -15,9 +15,9 @@ from capabilities.details import GrantAction
 from execution.core.states import State
 from execution.store._commands import registry
 from execution.store._fleet import workers
+from server._connections.bus import open_bus
 from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
-from server.bus import open_bus
 from server.cli.main import main
 from server.configuration.loader import load_config
 from server.configuration.settings import DatabaseSection

@@ -15,7 +15,7 @@ import pytest
 
 from execution.engine import attempts, gates, leased_saga, rule_approval
 from execution.store._drivers import pipeline, postgresql
-from server import database_clock
+from server._connections import database_clock
 from server.jobs import restore_check
 from tests.e2e.test_approval_rules import SMALL, Shop, shop  # noqa: F401 (a fixture)
 from tests.e2e.world import Home, served

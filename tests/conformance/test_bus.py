@@ -16,7 +16,7 @@ from execution.bus._signals import Signals
 from execution.core.command import DueSaga
 from execution.store._drivers.engine import database_url
 from execution.store._drivers.postgresql import connection_parameters
-from server.bus import _bus_connector, bus_server, open_bus
+from server._connections.bus import _bus_connector, bus_server, open_bus
 from server.configuration.loader import ConfigError, ConfigSecret
 from tests.conftest import unavailable
 from tests.services import free_port

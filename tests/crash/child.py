@@ -23,12 +23,12 @@ from adapters.sql.publications import SqlPublications
 from execution.core.outcomes import WriteOutcome
 from execution.core.request import Prepared
 from execution.engine.performer import Performer
-from server import _journal_wait
+from server._processes import journal_wait
+from server._processes.processes import stop_on_signals
 from server.app import Installation, open_installation
 from server.cli.main import main
 from server.configuration.loader import Config, load_config
 from server.intents.ports import worker_systems
-from server.processes import stop_on_signals
 from tests.stage.scene import new_worker
 
 
@@ -108,7 +108,7 @@ def gateway_main(home: str, trap: Trap) -> None:
             around_commits(at.store.engine, lambda: sprung.passing(Place.COMMIT))
             yield at
 
-    setattr(_journal_wait, "open_installation", trapped)  # noqa: B010 (of this process alone)
+    setattr(journal_wait, "open_installation", trapped)  # noqa: B010 (of this process alone)
     main(["serve", "--http", "--no-worker", "--home", home])
 
 

@@ -3,10 +3,10 @@
 import subprocess
 from pathlib import Path
 
+from server._children.sandbox_process import port_file
 from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator
 from server.configuration.loader import child_environment, load_config, own_command
-from server.sandbox_process import port_file
 
 END_MAX_S = 30.0
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 import pytest
 from mcp import MCPError
 
+from server._children.sandbox_process import is_listening
 from server.configuration.loader import load_config
-from server.sandbox_process import is_listening
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import Home, answer
 from tests.services import wait_until

@@ -11,11 +11,11 @@ from dataclasses import replace
 import pytest
 
 from execution.bus import _signals, network
-from server import _wakeups
+from server._connections import wakeups
+from server._processes.processes import _bus_with_signals, _run_worker_and_jobs
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.observability.logs import JsonFormatter
-from server.processes import _bus_with_signals, _run_worker_and_jobs
 from tests.benchmarks.governed import INTENT, OPENAPI, notes_api
 from tests.conformance.test_bus import broker as broker
 from tests.conformance.test_bus import until
@@ -85,7 +85,7 @@ async def test_a_proposal_an_approval_and_a_read_need_no_polling(desk, api, monk
     monkeypatch.setattr(_signals.Signals, "wait", lambda self, topic, mark, *_: wait(self, topic, mark, NEVER_S))
     monkeypatch.setattr(network, "IDLE_S", NEVER_S)
     monkeypatch.setattr(network, "TIMEOUT_S", NEVER_S)
-    monkeypatch.setattr(_wakeups, "SEND_MAX_S", 60)
+    monkeypatch.setattr(wakeups, "SEND_MAX_S", 60)
     async with AsyncExitStack() as stack:
         agent = await started(stack, desk, sweep_s=NEVER_S, relay_s=NEVER_S)
         assert await write_and_read(agent, api) == ("SUCCESS", 1, True)

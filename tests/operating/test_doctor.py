@@ -24,6 +24,7 @@ from execution.store._commands import artifacts
 from execution.store._fleet import periodic_jobs
 from execution.store._maintenance.diagnostics import wal_bytes
 from execution.store.opening import open_store
+from server._processes.processes import run_worker
 from server.app import open_for_inspection
 from server.configuration.loader import ConfigError, load_config
 from server.doctor import disk, packages
@@ -32,7 +33,6 @@ from server.doctor.files import refuse_if_writable_by_others
 from server.doctor.journal import file_symptoms
 from server.jobs import digest
 from server.observability.logs import JsonFormatter
-from server.processes import run_worker
 from tests.desk import OPERATOR, Desk, Finished
 from tests.e2e.world import environment
 from tests.integration.world import PROPOSER, MovableClock, World, proposal

@@ -16,7 +16,7 @@ from adapters.sandbox.faults import FaultKind
 from execution.core._decisions.outage import RETRY_WINDOW_S
 from execution.ports import Listing, Severity, SupportsProbe
 from execution.sagas import notifications
-from server import processes
+from server._processes import processes
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.doctor.support_bundle import redacted_configuration, secret_redactor

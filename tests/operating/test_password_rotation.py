@@ -10,8 +10,8 @@ from execution.store._drivers.postgresql import connection_parameters
 from execution.store._maintenance import diagnostics
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, record_tick
+from server._connections.bus import bus_server
 from server.app import open_installation
-from server.bus import bus_server
 from server.configuration.loader import load_config
 from tests.desk import Desk
 

@@ -15,7 +15,7 @@ import pytest
 
 from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreError
-from server import _journal_wait, processes
+from server._processes import journal_wait, processes
 from server.configuration.loader import load_config
 from server.jobs import digest
 from server.transport.http_server import bind, url_of
@@ -129,9 +129,9 @@ def test_a_signal_or_the_end_of_input_stops_a_process_whose_server_does_not_answ
 
 async def test_a_long_wait_raises_one_alert_and_its_end_another(server, desk, alerts, monkeypatch, caplog):
     monkeypatch.setattr(digest, "JOURNAL_DOWN_S", 0)
-    monkeypatch.setattr(_journal_wait, "RETRY_MAX_S", 0.05)
+    monkeypatch.setattr(journal_wait, "RETRY_MAX_S", 0.05)
     server.crash()
-    wait = _journal_wait.JournalWait(config=load_config(desk.home), stop=asyncio.Event(), alerts=True)
+    wait = journal_wait.JournalWait(config=load_config(desk.home), stop=asyncio.Event(), alerts=True)
     waiting = asyncio.create_task(wait.without_opening())
     await until(lambda: alerts or waiting.done())
     await asyncio.to_thread(server.start)
@@ -180,7 +180,7 @@ async def test_faults_in_the_settings_are_not_waited_for(server, desk, monkeypat
         server.create_database("empty"): "contains no journal",
     }.items():
         monkeypatch.setenv("REMIT_DATABASE_URL", wrong)
-        wait = _journal_wait.JournalWait(config=load_config(desk.home), stop=asyncio.Event())
+        wait = journal_wait.JournalWait(config=load_config(desk.home), stop=asyncio.Event())
         with pytest.raises(StoreError, match=cause):
             async with asyncio.timeout(60), wait.installation():
                 pass

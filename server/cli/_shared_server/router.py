@@ -21,9 +21,9 @@ def router(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
     `remit up` starts this on a shared server. Run it yourself only if you start the other processes separately.
     """
+    from server._processes.processes import stop_on_signals
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import stop_on_signals
     from server.transport._router import Router
     from server.transport.http_server import serve
 

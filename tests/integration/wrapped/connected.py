@@ -11,9 +11,9 @@ from mcp.client.extension import ClientExtension, ResultClaim
 from mcp_types import CallToolResult, Request, Result
 from pydantic import ConfigDict
 
+from server._processes.processes import http_transport
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.processes import http_transport
 from server.transport.stdio_proxy import open_remote_gateway
 
 QUERY = "query_command_status"

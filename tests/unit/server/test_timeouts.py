@@ -9,7 +9,7 @@ from contextlib import suppress
 from _remit._timeouts import timeout
 from execution.core.outcomes import CannotTell
 from execution.engine.performer import Performer
-from server import _subprocesses
+from server._children import subprocesses
 
 IGNORES_SIGTERM = (
     "import signal, sys; signal.signal(signal.SIGTERM, signal.SIG_IGN); print(flush=True); sys.stdin.read()"
@@ -28,10 +28,10 @@ async def clean_up_after_cancel(cleanup):
 
 
 async def test_a_cancelled_task_still_kills_a_child_that_ignores_sigterm():
-    child = await _subprocesses.start([sys.executable, "-S", "-c", IGNORES_SIGTERM], {}, stdout=PIPE, stderr=None)
+    child = await subprocesses.start([sys.executable, "-S", "-c", IGNORES_SIGTERM], {}, stdout=PIPE, stderr=None)
     try:
         await child.stdout.readline()
-        await clean_up_after_cancel(lambda: _subprocesses.terminate(child, 0.01))
+        await clean_up_after_cancel(lambda: subprocesses.terminate(child, 0.01))
     finally:
         await child.communicate(b"\n")
     assert child.returncode == -signal.SIGKILL

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from _remit import _platform
-from server import processes
+from server._processes import processes
 from server.transport import stdio_proxy
 from server.transport.mcp_stdio import ProtocolStreams, read_lines
 from server.transport.stdio_proxy import open_remote_gateway

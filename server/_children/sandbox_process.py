@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import Final
 
 from _remit._import_path import RUN_MODULE
-from server import _subprocesses
+from server._children import subprocesses
 from server.configuration.loader import Config, ConfigError, child_environment
 
 START_MAX_S: Final = 15.0
 END_MAX_S: Final = 3.0
-POLL_S: Final = _subprocesses.POLL_S
+POLL_S: Final = subprocesses.POLL_S
 
 log = logging.getLogger("remit.sandbox")
 
@@ -71,8 +71,8 @@ def is_listening(config: Config) -> bool:
 async def start_sandbox(config: Config, stop: asyncio.Event) -> asyncio.subprocess.Process:
     """Start it and wait until its ports are open, or until we are to stop."""
     ready = port_file(config)
-    process = await _subprocesses.start(_prepare_child(config), child_environment(), stdout=sys.stderr, stderr=None)
-    if failure := await _subprocesses.startup_failure(process, lambda: ready.exists() or stop.is_set(), START_MAX_S):
+    process = await subprocesses.start(_prepare_child(config), child_environment(), stdout=sys.stderr, stderr=None)
+    if failure := await subprocesses.startup_failure(process, lambda: ready.exists() or stop.is_set(), START_MAX_S):
         await stop_sandbox(process)
         raise _not_started_error(config, f"it {failure}")
     log.info("sandbox %d is %s", process.pid, "stopping before it became ready" if stop.is_set() else "ready")
@@ -81,7 +81,7 @@ async def start_sandbox(config: Config, stop: asyncio.Event) -> asyncio.subproce
 
 async def stop_sandbox(process: asyncio.subprocess.Process) -> None:
     """Terminate the process, and kill it if it does not exit."""
-    await _subprocesses.terminate(process, END_MAX_S)
+    await subprocesses.terminate(process, END_MAX_S)
     await process.wait()
 
 

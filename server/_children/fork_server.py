@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Final
 
 from _remit._platform import terminate_at_end_of_input
-from server._subprocesses import LINE_BYTES_MAX
+from server._children.subprocesses import LINE_BYTES_MAX
 
 REQUEST_BYTES_MAX: Final = 131_072
 UNKNOWN_STATUS: Final = 255

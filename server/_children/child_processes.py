@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from _remit._import_path import RUN_MODULE
-from server import _subprocesses, sandbox_process
-from server._fork_server import ForkedProcess, ForkServer, Role
+from server._children import sandbox_process, subprocesses
+from server._children.fork_server import ForkedProcess, ForkServer, Role
 from server.configuration.loader import Config, child_environment, service_environment
 from server.exits import CommandFailed
 
 RESTART_S_MAX: Final = 30.0
 STOP_MARGIN_S: Final = 15.0
-LINE_BYTES_MAX: Final = _subprocesses.LINE_BYTES_MAX
+LINE_BYTES_MAX: Final = subprocesses.LINE_BYTES_MAX
 POLL_S: Final = 0.05
 _READY: Final = ("listening at", "worker is up")
 
@@ -74,7 +74,7 @@ class ChildSupervisor:
         for last in (False, True):
             processes = [child.process for child, _ in self._running if (child.name == "sandbox") == last]
             await asyncio.gather(
-                *(_subprocesses.terminate(each, limit_s, discard_output=True) for each in processes if each)
+                *(subprocesses.terminate(each, limit_s, discard_output=True) for each in processes if each)
             )
         for child, _ in self._running:
             _release(child)
@@ -83,7 +83,7 @@ class ChildSupervisor:
         """Stop at once. The next start reconciles any request that was in flight."""
         for child, _ in self._running:
             if child.process is not None:
-                _subprocesses.kill(child.process)
+                subprocesses.kill(child.process)
 
     def _child_for(self, name: str, words: Sequence[str]) -> SupervisedChild:
         arguments = [*words, "--home", str(self.config.home)]
@@ -129,12 +129,12 @@ class ChildSupervisor:
                 if process.returncode is not None:  # a child of its own keeps the pipe open
                     break
         status = await process.wait() if process.returncode is None else process.returncode
-        return f"it {_subprocesses.describe_exit(status)}"
+        return f"it {subprocesses.describe_exit(status)}"
 
     async def _start_process(self, child: SupervisedChild) -> asyncio.subprocess.Process | ForkedProcess:
         _release(child)
         forked = await self.forks.start(child.role) if self.forks and child.role else None
-        return forked or await _subprocesses.start(child.command, child.environment, stdout=DEVNULL, stderr=PIPE)
+        return forked or await subprocesses.start(child.command, child.environment, stdout=DEVNULL, stderr=PIPE)
 
     def _relay_log_line(self, child: SupervisedChild, line: str) -> None:
         try:

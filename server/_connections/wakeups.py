@@ -50,7 +50,7 @@ class OccasionalSender:
         import anyio
 
         from execution.bus._messages import encode_message
-        from server.bus import _bus_connector
+        from server._connections.bus import _bus_connector
 
         if (server := _bus_connector(self._at, listen=False)) is not None:
             connect, _ = server

@@ -19,16 +19,16 @@ from _remit import _platform
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
 from execution.ports import Severity
-from server._journal_wait import JournalWait, StartAbandoned
-from server._worker_health import WorkerHealth
-from server.bus import open_bus
+from server._children.sandbox_process import running_sandbox
+from server._connections.bus import open_bus
+from server._processes.journal_wait import JournalWait, StartAbandoned
+from server._processes.worker_health import WorkerHealth
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
 from server.installation import Installation
 from server.jobs._idle import idle_poll
 from server.jobs.heartbeat import tick_periodically
 from server.jobs.supervisor import Duty, restart_on_failure
 from server.observability.logs import JsonFormatter, tracing
-from server.sandbox_process import running_sandbox
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp

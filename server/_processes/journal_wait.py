@@ -14,8 +14,8 @@ from _remit import _platform
 from execution.ports.alerts import Alert
 from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreUnavailable, UnknownCommit
-from server._database_logins import follow_rotations
-from server._worker_health import reset_watchdog
+from server._connections.database_logins import follow_rotations
+from server._processes.worker_health import reset_watchdog
 from server.app import open_installation
 from server.configuration.loader import Config, ConfigError
 from server.installation import Installation

@@ -16,7 +16,7 @@ from execution.bus.network import Channel, NetworkBus
 from execution.bus.protocol import Bus
 from execution.store._drivers.engine import database_path, database_url
 from execution.store.errors import StoreUnusable
-from server._database_logins import follow_rotations
+from server._connections.database_logins import follow_rotations
 from server.configuration.loader import BUS_URL_VARIABLE, ConfigError
 from server.installation import Installation
 

@@ -13,7 +13,7 @@ from execution.store._drivers.engine import display_name
 from execution.store.errors import StoreUnusable
 from execution.store.opening import is_used, open_store, read_without_migrating
 from execution.store.writer import Store
-from server._database_logins import follow_rotations
+from server._connections.database_logins import follow_rotations
 from server.configuration.loader import DATABASE_URL_VARIABLE, POSTGRESQL_MARKER, Config
 from server.configuration.settings import DatabaseSection
 

@@ -1,0 +1,1 @@
+"""Runs the long-lived processes: gateway, worker, issuer and console."""
