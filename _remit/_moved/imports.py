@@ -105,8 +105,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.agent_api._wrapped:normalize_options",
         "server.agent_api.results:untrusted_fields",
     ),
-    "server.cli.approval_view": ("server._approvals.approvals:ApprovalScreen",),
-    "server.cli.status": ("server._history.read_log:find_read",),
+    "server.cli._approvals.view": ("server._approvals.approvals:ApprovalScreen",),
+    "server.cli._history.status": ("server._history.read_log:find_read",),
     "server.configuration.validation": (
         "execution.sagas._purge_urls:BATCHES_MAX",
         "execution.sagas._purge_urls:LIVE",

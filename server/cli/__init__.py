@@ -1,1 +1,1 @@
-"""The remit command."""
+"""The `remit` command. `index` names the module of each command, which parses, calls a subject and prints."""

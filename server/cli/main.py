@@ -56,7 +56,7 @@ def _prepare_process(arguments: Sequence[str]) -> Sequence[str]:
     if words[:1] != ["up"] or {"-h", "--help"} & set(words) or any(map(UNREADABLE.search, words)):
         return arguments
     try:
-        from server.cli._up_forks import prepare
+        from server.cli._run.up_forks import prepare
 
         return prepare(arguments, _home_from_arguments(words))
     except KeyboardInterrupt:

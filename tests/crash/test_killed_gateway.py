@@ -27,7 +27,7 @@ from execution.store._commands import registry
 from execution.store.connection import Connection
 from server._access import tokens as issuing
 from server._access.signing import acting_with_key
-from server.cli.decisions import sign_and_record_decision
+from server.cli._access.decisions import sign_and_record_decision
 from server.configuration.roles import OperatorVerb
 from tests.crash.child import Place, Trap, gateway_main
 from tests.e2e.http_world import MODERN, http_agent

@@ -260,7 +260,7 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
         assert traces(db)
         raise ConfigError("remit.toml", "the disk is full", "")
 
-    monkeypatch.setattr("server.cli._wrap_connector.install_connector", fail)
+    monkeypatch.setattr("server.cli._wrap.connector.install_connector", fail)
     assert (await wrap(desk, db)).code != 0
     assert traces(db) == []
     assert section(desk) is None

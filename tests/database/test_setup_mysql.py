@@ -108,7 +108,7 @@ async def test_a_setup_that_fails_halfway_leaves_nothing(my, desk, monkeypatch):
     my.sql(SHOP)
     assert (await failure(desk, my, url=f"{my.url}?login-host=192.0.2.1"))["code"] == "login_refused"
     assert traces(my) == []
-    monkeypatch.setattr("server.cli._wrap_database.confirm_setup", lambda *_, **__: my.sql("DROP TABLE orders"))
+    monkeypatch.setattr("server.cli._wrap.database.confirm_setup", lambda *_, **__: my.sql("DROP TABLE orders"))
     assert "orders" in (await failure(desk, my))["message"]
     assert traces(my) == []
     assert section(desk) is None

@@ -8,8 +8,8 @@ from execution.api._read_runner import ReadRunner
 from execution.bus.memory import MemoryBus
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.intents.ports import build_adapters

@@ -21,7 +21,7 @@ from mcp import StdioServerParameters
 from mcp.client.client import Client
 
 from capabilities.token import SKEW_S
-from server.cli import wordpress_setup
+from server.cli._setup import wordpress_setup
 from tests.desk import Desk
 from tests.e2e.real import fresh_name, page, rows_of
 from tests.e2e.test_real_hosting import hosted_with

@@ -22,7 +22,7 @@ ARGUMENTS = {"text": "Buy tea", "reference": "a1"}
 ENGINE = r"sqlalchemy|execution\.(engine|admission|api|views|sagas|catalog|store\.(?!errors$))"
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
 CONNECT_MODULES_MAX = 90
-LS_MODULES_MAX = 380
+LS_MODULES_MAX = 398
 LIST_MODULES = """
 import atexit, json, os, sys
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from server.cli import wordpress_setup
+from server.cli._setup import wordpress_setup
 from tests.desk import Desk
 
 pytestmark = pytest.mark.services

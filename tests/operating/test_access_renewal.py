@@ -8,8 +8,8 @@ import pytest
 from execution.bus.memory import MemoryBus
 from execution.engine.orchestrator import run_saga
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.console.app import console_app
@@ -83,7 +83,7 @@ async def test_the_command_that_an_expired_token_names_restores_access(home):
 
 
 async def test_exhausted_token_error_says_how_long_to_wait_for_renewal(home, monkeypatch):
-    monkeypatch.setattr("server.cli.renewal.USES_PER_TOKEN", 20)
+    monkeypatch.setattr("server.cli._run.renewal.USES_PER_TOKEN", 20)
     await home.start(new=True)
     for number in range(20):
         command_id = (await home.propose(f"a{number}"))["command_id"]

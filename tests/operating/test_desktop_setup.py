@@ -15,7 +15,7 @@ import pytest
 from server._clients.config import McpHost
 from server._clients.files import config_file_of
 from server._setup import user_service
-from server.cli import _up_protection
+from server.cli._run import up_protection
 from server.configuration.loader import ConfigError, load_config
 from tests.conftest import unavailable
 from tests.desk import Desk
@@ -116,8 +116,8 @@ def test_on_a_mac_that_cannot_resolve_the_console_the_link_comes_with_advice(tmp
     config = load_config(new_home(tmp_path / "home").home)
     monkeypatch.setattr("platform.system", lambda: "Darwin")
     with mock.patch("socket.getaddrinfo", side_effect=[socket.gaierror(), []]):
-        assert "/etc/hosts" in _up_protection.console_name_warning(config)
-        assert _up_protection.console_name_warning(config) == ""
+        assert "/etc/hosts" in up_protection.console_name_warning(config)
+        assert up_protection.console_name_warning(config) == ""
 
 
 def test_a_service_that_could_not_run_is_not_installed(tmp_path):

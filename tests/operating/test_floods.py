@@ -14,7 +14,7 @@ from execution.store._access.token_replays import ReplayedToken, record_replay
 from server.agent_api import gateway
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_for_inspection, open_installation
-from server.cli import bulk_approvals
+from server.cli._approvals import bulk as bulk_approvals
 from server.configuration.loader import load_config
 from server.jobs import digest
 from tests.desk import OPERATOR, Desk

@@ -15,7 +15,7 @@ from execution.text.timestamps import format_timestamp
 from server._access.key_rotation import OVERLAP_S, known_keys, rotate
 from server._access.tokens import ISSUED_NAME
 from server.app import SystemClock
-from server.cli.token import renewal_delay_s
+from server.cli._access.token import renewal_delay_s
 from server.configuration.loader import load_config
 from tests.desk import Desk
 from tests.integration.world import World

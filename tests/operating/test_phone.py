@@ -18,7 +18,8 @@ from execution.store._batches.outage_log import OutageLog
 from execution.store._maintenance import diagnostics
 from execution.store.errors import StoreUnavailable
 from server.app import open_installation
-from server.cli import _phone, _up_notices
+from server.cli._people import phone as _phone
+from server.cli._run import up_notices
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.intents.ports import build_adapters
@@ -76,12 +77,12 @@ async def test_a_click_opens_the_page_and_an_old_notify_send_still_shows_the_tex
 
 async def test_remit_up_notifies_once_for_each_item_if_there_is_a_desktop(world, office, program, monkeypatch):
     desktop = program("notify-send")
-    assert re.match("only this terminal.*add-phone", _up_notices.describe_alerts(load_config(office.home)))
+    assert re.match("only this terminal.*add-phone", up_notices.describe_alerts(load_config(office.home)))
     monkeypatch.setenv("DISPLAY", ":0")
-    monkeypatch.setattr(_up_notices, "DESKTOP_EVERY_S", 0)
+    monkeypatch.setattr(up_notices, "DESKTOP_EVERY_S", 0)
     async with (
         open_installation(load_config(office.home)) as at,
-        aclosing(_up_notices.WaitingNotices(at, None)) as notices,
+        aclosing(up_notices.WaitingNotices(at, None)) as notices,
     ):
         await world.until_approval(proposal(title="Pear jam"))
         for _ in range(2):
@@ -93,7 +94,7 @@ async def test_remit_up_notifies_once_for_each_item_if_there_is_a_desktop(world,
     one, several = desktop.calls()
     assert (one[-1], "4 changes" in several[-2], several[-1][-6:]) == ('Publish "Pear jam"', True, "1 more")
     configure(office, "[alerts]\ndesktop = false")
-    assert _up_notices.desktop_of(load_config(office.home)) is None
+    assert up_notices.desktop_of(load_config(office.home)) is None
 
 
 @pytest.mark.parametrize("titles", [True, False])

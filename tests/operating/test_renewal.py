@@ -10,9 +10,9 @@ import pytest
 from _remit import _platform
 from execution.store.errors import StoreUnavailable
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
+from server.cli._run.up import LOCK_NAME
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
-from server.cli.up import LOCK_NAME
 from server.configuration.loader import load_config, service_environment
 from server.configuration.roles import OperatorVerb
 from tests.desk import Desk

@@ -21,7 +21,7 @@ WEBHOOK = "https://hooks.example.org/services/T0/B0/s3cret"
 @pytest.fixture
 def admin(tmp_path, monkeypatch):
     """A home on which `remit up` saves its options and then ends."""
-    monkeypatch.setattr("server.cli.up._wait_for_journal", lambda home: False)
+    monkeypatch.setattr("server.cli._run.up._wait_for_journal", lambda home: False)
     desk = Desk(tmp_path / "home")
     assert desk.remit("init", "--operator", "olivia").code == 0
     configure(desk.home, team={"port": free_port()})

@@ -1,7 +1,7 @@
 """`remit up` tells its operator where to approve and review."""
 
 from server.app import open_installation
-from server.cli._up_notices import WaitingNotices
+from server.cli._run.up_notices import WaitingNotices
 from server.configuration.loader import load_config
 from tests.integration.world import proposal
 

@@ -11,7 +11,7 @@ import typer
 
 from execution.text.timestamps import format_timestamp
 from server.agent_api.results import status_result
-from server.cli import approve as deciding
+from server.cli._approvals import approve as deciding
 from tests.desk import OPERATOR, Desk, Finished
 from tests.integration.passage import PUBLISH, UNPUBLISH
 from tests.integration.world import PROPOSER, World, proposal

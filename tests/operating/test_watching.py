@@ -16,7 +16,7 @@ import pytest
 
 from execution.store._commands.journal import last_position
 from execution.views.event_tail import JournalFollower
-from server.cli.watch import EVENTS_SHOWN
+from server.cli._history.watch import EVENTS_SHOWN
 from server.machine import SystemClock
 from tests.desk import Desk, Finished
 from tests.e2e.world import environment

@@ -8,7 +8,7 @@ import typer
 
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import format_timestamp
-from server.cli._operator import INVITATION_S_MAX
+from server.cli._people.operator import INVITATION_S_MAX
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
 from server.cli.output import Output

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._operator import AdministratorOption, note_joining, note_other_hosts
+from server.cli._people.operator import AdministratorOption, note_joining, note_other_hosts
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 

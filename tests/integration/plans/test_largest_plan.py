@@ -6,8 +6,8 @@ import pytest
 
 from execution.core._plans.groups import CALLS_MAX
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.jobs.waiting import describe_change

@@ -3,8 +3,8 @@
 import pytest
 
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from tests.testbeds.tools_mcp import Upstream, tool

@@ -8,7 +8,7 @@ import pytest
 from server._access.signing import acting_with_key
 from server._rules.rules import list_rules
 from server.app import open_installation
-from server.cli.renewal import TokenRenewal
+from server.cli._run.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -139,7 +139,7 @@ def test_the_options_of_up_choose_the_rules_that_its_token_accepts(desk, upstrea
         await session.renewal.check()
         return False
 
-    monkeypatch.setattr("server.cli.up.UpSession.run", only_issue_the_token)
+    monkeypatch.setattr("server.cli._run.up.UpSession.run", only_issue_the_token)
     assert desk.remit("up", *options).code == 0
     claims = jwt.decode((desk.home / "tokens/writer").read_text().strip(), options={"verify_signature": False})
     assert claims["authorization_details"][0]["constraints"]["approval"] == approval

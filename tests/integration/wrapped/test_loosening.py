@@ -11,7 +11,7 @@ from server._clients.config import McpHost
 from server._clients.files import config_file_of
 from server._setup import user_service
 from server.app import open_installation
-from server.cli import _isolation_advice
+from server.cli._setup import isolation_advice
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.jobs import digest
@@ -131,7 +131,7 @@ def test_doctor_finds_the_projects_that_claude_code_lists(desk, chat, tmp_path):
 
 
 def test_doctor_says_what_isolation_needs_first(desk, chat, monkeypatch):
-    monkeypatch.setattr(_isolation_advice, "_is_root", lambda: False)
+    monkeypatch.setattr(isolation_advice, "_is_root", lambda: False)
     fix = symptoms(desk)["credentials_readable"]["fix"]
     assert re.search("install these as root: chat .* passkey.* --isolated", fix), fix
 

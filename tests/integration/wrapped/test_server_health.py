@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 import tomlkit
 
-from server.cli._up_notices import ServerNotices
+from server.cli._run.up_notices import ServerNotices
 from server.intents.ports import worker_systems
 from server.jobs._server_checks import ServerWatch
 from tests.e2e.world import REMIT

@@ -34,7 +34,7 @@ def answer(monkeypatch, tmp_path):
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
     monkeypatch.setattr("server._setup.user_service._is_macos", lambda: False)
-    monkeypatch.setattr("server.cli._wrap_login._is_supported", lambda: True)
+    monkeypatch.setattr("server.cli._wrap.login._is_supported", lambda: True)
 
     def type_lines(*lines):
         monkeypatch.setattr(sys, "stdin", keyboard := Keyboard("".join(f"{line}\n" for line in lines)))

@@ -7,8 +7,8 @@ from jsonschema import Draft202012Validator
 
 from execution.store._commands import registry
 from server.app import open_installation
+from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
-from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from tests.integration.wrapped.conftest import output

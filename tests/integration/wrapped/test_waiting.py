@@ -9,7 +9,7 @@ from mcp import MCPError
 from server.agent_api import _reads
 from server.agent_api.arguments import UNTIL_DONE_S
 from server.app import open_installation
-from server.cli import renewal as renewals
+from server.cli._run import renewal as renewals
 from server.cli.options import acting_operator
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb

@@ -16,7 +16,7 @@ from execution.core.states import ApprovalState
 from execution.sagas.publishing._content.content import render
 from server._approvals.approvals import ApprovalScreen, LiveArticle
 from server._approvals.html_text import readable_lines
-from server.cli.approval_view import render_approval
+from server.cli._approvals.view import render_approval
 from server.console.preview import build_preview_html
 from tests.unit.execution.core.rows import saga
 

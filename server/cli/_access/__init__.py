@@ -1,0 +1,1 @@
+"""The commands for agents' access: decisions, tokens, keys, revocations and freezes."""

@@ -1,0 +1,1 @@
+"""The commands that approve and reject proposals, and `remit rule`."""

@@ -1,0 +1,386 @@
+"""`remit approve`, `unapprove`, `reject`, `request-changes` and `cancel`.
+
+An approval signs one content hash with an operator's key, after the change has been shown. The key is selected
+automatically only on a terminal, so that a script cannot approve by accident.
+"""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli.options import (
+    FullOption,
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting_operator,
+    distinct_values,
+    sign_and_apply,
+    with_home,
+    with_installation,
+)
+from server.cli.output import Output, on_terminal, render_fields, text_line
+from server.configuration.roles import OperatorVerb
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from capabilities.keys import OperatorKey
+    from execution.core.states import RejectionReason
+    from execution.proposal import ApprovalView
+    from server._rules.rules import RuleView
+    from server.configuration.loader import Config
+    from server.installation import Installation
+
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
+_AllowSimilarOption = Annotated[
+    bool, typer.Option("--allow-similar", help="Also sign a rule that approves similar calls for an hour.")
+]
+_HashesOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--hash", metavar="HASH", help="Content hash printed by --show. With --many, repeat for each proposal."
+    ),
+]
+
+
+def register(app: typer.Typer) -> None:
+    app.command("approve")(approve)
+    app.command("unapprove")(unapprove)
+    app.command("reject")(reject)
+    app.command("request-changes")(request_changes)
+    app.command("cancel")(cancel)
+
+
+def approve(
+    command: Annotated[
+        str | None, typer.Argument(help="Command ID, ID prefix or object name. Omit it with --many.")
+    ] = None,
+    hashes: _HashesOption = None,
+    operator_key: Annotated[
+        Path | None,
+        typer.Option("--operator-key", help="Your private key file. Optional on a terminal if the home has only one."),
+    ] = None,
+    show: Annotated[bool, typer.Option("--show", help="Show the proposal without approving it.")] = False,
+    full: FullOption = False,
+    many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
+    decision: Annotated[
+        str | None, typer.Option("--decision", help="With --many: filter by an ID from `remit decision ls`.")
+    ] = None,
+    agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
+    site: Annotated[
+        list[str] | None, typer.Option("--site", "--place", help="With --many: filter by site or place. Repeatable.")
+    ] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=50, help="With --many: maximum number, oldest first.")
+    ] = 10,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+    allow_similar: _AllowSimilarOption = False,
+) -> None:
+    """Show a proposal and approve it."""
+    if allow_similar and command is None:
+        fix = "Run `remit approve COMMAND --allow-similar`."
+        raise CommandFailed("usage", "--allow-similar needs one command ID.", fix, ExitCode.USAGE)
+    if command is None and not (many or decision or agent or site):
+        raise CommandFailed(
+            "usage", "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
+        )
+    if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
+        fix = "The options --decision, --agent, --site and a repeated --hash require --many."
+        raise CommandFailed("usage", "Specify either one command ID or --many.", fix, ExitCode.USAGE)
+    if command is not None:
+        content_hash = next(iter(hashes or ()), None)
+        _approve_one(
+            home,
+            command,
+            content_hash,
+            operator_key,
+            show=show,
+            full=full,
+            as_json=as_json,
+            allow_similar=allow_similar,
+        )
+        return
+
+    async def run_approve(at: Installation) -> int:
+        from execution.store._approvals.pending import ApprovalFilter
+        from server._access.tokens import agent_subject
+        from server.cli._access.decisions import require_decision
+        from server.cli._approvals.bulk import approve_many
+
+        known = at.config.settings.places()
+        if unknown := [name for name in distinct_values(site) if name not in known]:
+            fix = f"Use one of: {', '.join(known)}."
+            raise CommandFailed("unknown_site", f'Unknown site "{unknown[0]}".', fix, ExitCode.USAGE)
+        if decision is not None:
+            await require_decision(at, decision)
+        chosen = ApprovalFilter(
+            decision_id=decision, principal=agent and agent_subject(agent), sites=distinct_values(site)
+        )
+        key = None if show else partial(_load_operator_key, at.config, operator_key)
+        return await approve_many(at, chosen, limit, hashes or (), key, Output(as_json))
+
+    raise typer.Exit(with_installation(home, run_approve))
+
+
+def _approve_one(
+    home: Path | None,
+    command: str,
+    content_hash: str | None,
+    operator_key: Path | None,
+    *,
+    show: bool,
+    full: bool,
+    as_json: bool,
+    allow_similar: bool,
+) -> None:
+    from server._access.freezes import restrictions_blocking
+    from server._approvals import approvals
+    from server._approvals.recheck import with_current_notes
+    from server._approvals.revisions import compare_with_rejected
+    from server._rules.rules import store_rule
+    from server.cli._access.freeze import format_restrictions
+    from server.cli._approvals.approve_similar import render_offer, similar_rule
+    from server.cli._approvals.view import render_approval, render_decision_commands
+
+    async def run_approve_one(at: Installation) -> None:
+        output = Output(as_json)
+        shown = await approvals.load_pending_approval(at, command)
+        similar = await similar_rule(at, shown) if allow_similar else None
+        if show or content_hash is None:
+            shown = await with_current_notes(at, shown)
+            asks = not show and not as_json and on_terminal()
+            options = _quoted_options(at.config, home, operator_key)
+            follows = [] if asks else render_decision_commands(shown, options, whole=full, allow_similar=allow_similar)
+            held = approvals.freeze_delay(at, shown)
+            revision = await compare_with_rejected(at, shown)
+            screen = render_approval(shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision)
+            screen += format_restrictions(await restrictions_blocking(at, shown.saga))
+            screen += await render_offer(at, shown, similar)
+            if show or not as_json:  # with --json, the error must be the only document
+                output.show(
+                    shown.document() | ({"revises": revision.document()} if revision else {}), *screen, *follows
+                )
+            if show:
+                return
+            if not asks:
+                signed = " ".join([*options, "--allow-similar"] if allow_similar else options)
+                fix = (
+                    f"Read the proposal, then run: remit approve {command} --hash {shown.approval.content_hash} "
+                    f"{signed}"
+                )
+                raise CommandFailed(
+                    "hash_needed",
+                    "Nothing was approved: --hash is required in non-interactive use.",
+                    fix,
+                    ExitCode.USAGE,
+                )
+            if not _prompt_confirmation(shown.confirmation, shown.slug):
+                raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
+        key = _load_operator_key(at.config, operator_key)
+        given = content_hash or shown.approval.content_hash
+        act = await similar.signed(at, key) if similar else None
+        decided = await approvals.approve(at, shown, given, key.name, approvals.sign_with_local_key(shown, key))
+        rule = await store_rule(at, act) if act else None
+        blocked = await approvals.remaining_blockers(at, shown)
+        _show_approved(output, command, f"operator:{key.name}", decided, blocked, home, rule)
+
+    with_installation(home, run_approve_one)
+
+
+def _show_approved(
+    output: Output,
+    command: str,
+    by: str,
+    decided: ApprovalView,
+    blocked: list[str],
+    home: Path | None,
+    rule: RuleView | None,
+) -> None:
+    """Print the result. In JSON, `approved` means that no further approval is needed."""
+    known: dict[str, object] = {
+        "approved": decided.is_complete,
+        "approvals_needed": decided.needed,
+        "approved_by": list(decided.given),
+        "blocked_by": blocked,
+    }
+    told = [text_line(f"Approved by {by}: {decided.content_hash}", "bold green")]
+    told += [] if decided.is_complete else [text_line(f"{decided.progress}: another operator must also approve.")]
+    told += [text_line(with_home(reason, home), "yellow") for reason in blocked]
+    if rule is not None:
+        known["rule"] = rule.document()
+    signed: list[RenderableType] = [] if rule is None else [text_line(""), render_fields(rule.rows())]
+    output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told, *signed)
+
+
+def unapprove(
+    command: CommandArgument,
+    reason: ReasonOption = "withdrawn by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Withdraw an approval.
+
+    This removes your approval. If you did not approve, it removes all approvals. If the approved change has already
+    started, it is kept and a review opens.
+    """
+
+    async def run_unapprove(at: Installation) -> None:
+        anew = await sign_and_apply(acting_operator(at, operator, OperatorVerb.UNAPPROVE), command, reason=reason)
+        follows = (
+            "The command needs approval again"
+            if anew
+            else "The change had already started, so a review was opened. Run `remit review ls`"
+        )
+        if anew and await _is_started_plan(at, command):
+            follows = "The plan has started, so each remaining call needs its own approval. Run `remit ls`"
+        data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
+        Output(as_json).show(data, text_line(f"Withdrew the approval of {command}. {with_home(follows, home)}."))
+
+    with_installation(home, run_unapprove)
+
+
+async def _is_started_plan(at: Installation, command_id: str) -> bool:
+    from execution.core._plans.groups import is_group, progress_of
+    from server._history.lookup import saga_of
+
+    saga = await saga_of(at, command_id)
+    return is_group(saga.root) and bool(progress_of(saga).calls)
+
+
+def reject(
+    command: CommandArgument,
+    because: Annotated[
+        str,
+        typer.Option(
+            "--because",
+            metavar="CODE",
+            help=(
+                "Reason code sent to the agent: factual_error, wrong_target, not_now, duplicate, style, policy or "
+                "other."
+            ),
+        ),
+    ] = "other",
+    reason: ReasonOption = "rejected by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Reject a proposal and roll back any completed steps.
+
+    This also works after approval, until the approved change starts.
+    """
+    code = _parse_rejection_reason(because)
+
+    async def run_reject(at: Installation) -> None:
+        await sign_and_apply(acting_operator(at, operator, OperatorVerb.REJECT), command, because=code, reason=reason)
+        data = {"command_id": command, "rejected": True, "because": code.value}
+        Output(as_json).show(data, text_line(f"Rejected {command}. Its completed steps will be rolled back."))
+
+    with_installation(home, run_reject)
+
+
+def request_changes(
+    command: CommandArgument,
+    comment: Annotated[str, typer.Option("--comment", "--reason", help="What the agent should change.")],
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Send a proposal back to its agent with a comment.
+
+    This version is rolled back. The agent is told to revise it when it next checks the status.
+    """
+    from execution.core.states import RejectionReason
+
+    if not comment.strip():
+        raise CommandFailed("usage", "The comment is empty.", "Say what the agent should change.", ExitCode.USAGE)
+
+    async def run_request_changes(at: Installation) -> None:
+        await sign_and_apply(
+            acting_operator(at, operator, OperatorVerb.REJECT),
+            command,
+            because=RejectionReason.CHANGES_REQUESTED,
+            reason=comment,
+        )
+        said = f"Requested changes to {command}. The agent gets your comment when it next checks the status."
+        Output(as_json).show({"command_id": command, "changes_requested": True}, text_line(said))
+
+    with_installation(home, run_request_changes)
+
+
+def _parse_rejection_reason(name: str) -> RejectionReason:
+    """Parse a rejection code. Raises CommandFailed."""
+    from execution.core.states import RejectionReason
+
+    known = [because.value for because in RejectionReason]
+    if name not in known:
+        raise CommandFailed(
+            "usage", f'Unknown --because code "{name}".', f"Use one of: {', '.join(known)}.", ExitCode.USAGE
+        )
+    return RejectionReason(name)
+
+
+def cancel(
+    command: CommandArgument,
+    reason: ReasonOption = "cancelled by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Cancel and undo a command before its point of no return."""
+
+    async def run_cancel(at: Installation) -> None:
+        await sign_and_apply(acting_operator(at, operator, OperatorVerb.CANCEL), command, reason=reason)
+        Output(as_json).show(
+            {"command_id": command, "cancelled": True},
+            text_line(f"Cancelled {command}. Its completed steps will be rolled back."),
+        )
+
+    with_installation(home, run_cancel, urgent=True)
+
+
+def _quoted_options(config: Config, home: Path | None, operator_key: Path | None) -> list[str]:
+    """Return the shell-quoted options for a suggested command.
+
+    Without a terminal, the reader may be an agent with a shell, so only a key that the caller named is shown.
+    """
+    key = _key_file(config, operator_key, picks=True) if on_terminal() else operator_key
+    signed = "--operator-key " + ("FILE" if key is None else shlex.quote(str(key)))
+    return [signed] if home is None else [signed, f"--home {shlex.quote(str(home))}"]
+
+
+def _key_file(config: Config, named: Path | None, *, picks: bool) -> Path | None:
+    """Return the key file from the option or REMIT_OPERATOR_KEY. With `picks`, default to the home's only key."""
+    from server.configuration.loader import operator_key_from_environment
+
+    path = named or operator_key_from_environment()
+    found = sorted((config.home / "operators").glob("*.pem")) if path is None and picks else []
+    return found[0] if len(found) == 1 else path
+
+
+def _prompt_confirmation(code: str, slug: str) -> bool:
+    typed = typer.prompt(f"High risk: type {code} to approve exactly this" if code else "Approve exactly this? [y/n]")
+    return typed == slug or typed.strip().lower() in ((code,) if code else ("y", "yes"))
+
+
+def _load_operator_key(config: Config, named: Path | None) -> OperatorKey:
+    """Load the operator's key. On a terminal, default to the home's only key."""
+    from capabilities.keys import load_operator_key
+
+    path = _key_file(config, named, picks=on_terminal())
+    if path is None:
+        fix = "Run this in a terminal, or add --operator-key FILE. Only a person may approve, never an agent."
+        raise CommandFailed(
+            "operator_key_needed", "An operator key is required to sign the approval.", fix, ExitCode.AUTH
+        )
+    return load_operator_key(path)

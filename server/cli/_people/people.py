@@ -1,0 +1,21 @@
+"""`remit people`: manages who uses a shared server. Each command has its own module."""
+
+from __future__ import annotations
+
+import typer
+
+from server.cli._people import change, confirm, invite, ls, remove, rules, self_approval
+from server.cli.help_text import new_command_group
+
+people = new_command_group("Invite and manage the people on a shared server.")
+people.command("invite")(invite.invite)
+people.command("confirm")(confirm.confirm)
+people.command("set")(change.change)
+people.command("rules")(rules.rules)
+people.command("ls")(ls.ls)
+people.command("remove")(remove.remove)
+people.command("self-approval")(self_approval.self_approval)
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(people, name="people")

@@ -1,0 +1,1 @@
+"""The commands that resolve reviews, and that undo, repeat or withdraw a finished command."""

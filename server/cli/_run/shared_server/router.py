@@ -1,0 +1,40 @@
+"""`remit router`: the process that serves a shared server on one port."""
+
+from __future__ import annotations
+
+import asyncio
+
+import typer
+
+from server.cli._run.processes import bind_listener
+from server.cli.options import HomeOption, JsonOption
+from server.exits import CommandFailed, ExitCode
+
+
+def register(app: typer.Typer) -> None:
+    """Add this command."""
+    app.command("router")(router)
+
+
+def router(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Serve the gateway, sign-in and the console on one port.
+
+    `remit up` starts this on a shared server. Run it yourself only if you start the other processes separately.
+    """
+    from server._processes.processes import stop_on_signals
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+    from server.transport._router import Router
+    from server.transport.http_server import serve
+
+    config = load_config(home)
+    settings = config.settings
+    if not settings.team.is_shared:
+        raise CommandFailed("usage", "This server is not shared.", "Run `remit up --url URL` first.", ExitCode.USAGE)
+    listener = bind_listener(settings.team.host, settings.team.port, "[team] port in remit.toml")
+    start_logging(config.log_level)
+
+    async def serve_until_signal() -> None:
+        await serve(Router(settings), listener, stop_on_signals(), linger_s=settings.http.drain_s)
+
+    asyncio.run(serve_until_signal())

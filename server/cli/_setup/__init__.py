@@ -1,0 +1,1 @@
+"""The commands that create, check and upgrade a home, `remit join` and `remit demo`."""

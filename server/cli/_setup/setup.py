@@ -1,0 +1,261 @@
+"""`remit init`, `upgrade` and `migrate`: creates and upgrades a Remit home."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli._setup.new_home import warn_if_in_checkout
+from server.cli.options import HomeOption, JsonOption
+from server.cli.output import Output, render_fields, render_table, text_line
+from server.cli.version import installed_version
+from server.cli.version import version as version
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server._setup.init_home import NewHome, WordPressAccount
+
+_ReadDraftsOption = Annotated[
+    bool | None,
+    typer.Option("--read-drafts/--no-read-drafts", help="Let agents see drafts and scheduled posts (default: ask)."),
+]
+
+
+def register(app: typer.Typer) -> None:
+    app.command("init")(init)
+    app.command("upgrade")(upgrade)
+    app.command("migrate")(migrate)
+
+
+def init(
+    home: HomeOption = None,
+    tenant: Annotated[str, typer.Option("--tenant", help="Organization name, used in idempotency keys.")] = "local",
+    operator: Annotated[str | None, typer.Option("--operator", help="Name of the first operator (you).")] = None,
+    as_json: JsonOption = False,
+    wordpress: Annotated[
+        str | None, typer.Option("--wordpress", metavar="URL", help="Connect this site instead of the sandbox.")
+    ] = None,
+    user: Annotated[str | None, typer.Option("--user", help="WordPress user name (default: ask).")] = None,
+    password_file: Annotated[
+        Path | None,
+        typer.Option("--password-file", help="File with the application password, or - for stdin (default: ask)."),
+    ] = None,
+    site: Annotated[
+        str | None, typer.Option("--site", help="Name that agents use for the site (default: blog).")
+    ] = None,
+    proxy: Annotated[str | None, typer.Option("--proxy", help="HTTP proxy through which to reach the site.")] = None,
+    ca: Annotated[Path | None, typer.Option("--ca", help="Additional certificates to trust (PEM).")] = None,
+    intent: Annotated[
+        Path | None, typer.Option("--intent", help="Enable this intent file instead of the sandbox.")
+    ] = None,
+    settings: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="Setting of that intent. Repeatable.")
+    ] = None,
+    read_drafts: _ReadDraftsOption = None,
+) -> None:
+    """Create a Remit home for your WordPress site or the sandbox.
+
+    The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
+    """
+    from capabilities.identifiers import is_segment
+    from server._setup.init_home import check_unused, create_home
+    from server.cli._setup.wordpress_setup import network_from_options, tested_account, with_drafts_choice
+    from server.configuration.loader import _remember_home, database_from_environment, find_home
+    from server.machine import SystemClock, UlidGenerator
+
+    if not all(is_segment(name) for name in (tenant, operator or "x", site or "x")):
+        fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
+        raise CommandFailed("invalid_name", "The --tenant, --operator or --site name is invalid.", fix, ExitCode.USAGE)
+    if wordpress is None and (user or password_file or site or proxy or ca or read_drafts):
+        message = "--user, --password-file, --site, --proxy, --ca and --read-drafts describe a WordPress site."
+        raise CommandFailed("usage", message, "Add --wordpress URL.", ExitCode.USAGE)
+    output, account, section = Output(as_json), None, _intent_section(intent, settings or [])
+    folder, database = find_home(home), database_from_environment()
+    with _explain_creation_errors(folder):
+        check_unused(folder)
+        if wordpress is not None:
+            account = tested_account(
+                wordpress, site or "blog", user, password_file, network_from_options(proxy, ca), output
+            )
+            account = with_drafts_choice(account, read_drafts, ask=not (user and password_file))
+        made = create_home(
+            folder,
+            clock=SystemClock(),
+            ids=UlidGenerator(),
+            tenant=tenant,
+            operator=operator,
+            database=database,
+            wordpress=account,
+            sandbox=intent is None,
+        )
+    _remember_home(folder)
+    warn_if_in_checkout(folder)
+    if section:
+        with (folder / "remit.toml").open("a", encoding="utf-8") as config:
+            config.write(f"\n{section}")
+    _show_home(made, account, output, f" --home {shlex.quote(str(made.home))}" if home else "", intent)
+
+
+def create_bare_home(folder: Path) -> None:
+    """Create a home without WordPress or the sandbox. Raises CommandFailed."""
+    from server._setup.init_home import create_home
+    from server.cli._setup.first_operator import chosen_first_operator
+    from server.configuration.loader import _remember_home, database_from_environment
+    from server.machine import SystemClock, UlidGenerator
+
+    with _explain_creation_errors(folder):
+        create_home(
+            folder,
+            clock=SystemClock(),
+            ids=UlidGenerator(),
+            operator=chosen_first_operator(),
+            database=database_from_environment(),
+            sandbox=False,
+        )
+    _remember_home(folder)
+    warn_if_in_checkout(folder)
+
+
+def _intent_section(file: Path | None, settings: list[str]) -> str:
+    """Validate the intent's file and settings, and return the lines of remit.toml that enable it."""
+    if file is None:
+        if settings:
+            raise CommandFailed("usage", "--set gives the settings of an intent.", "Add --intent FILE.", ExitCode.USAGE)
+        return ""
+    from server.wrapping._install import intent_section
+
+    return intent_section(file.absolute(), settings)
+
+
+@contextmanager
+def _explain_creation_errors(folder: Path) -> Iterator[None]:
+    from server._setup.init_home import HomeExists, HomeUnusable
+
+    try:
+        yield
+    except HomeExists:
+        fix = "Nothing was changed. Choose another directory with --home."
+        if (folder / "remit.toml").exists():
+            fix = "Nothing was changed. Start this home with `remit up`, or create another with --home DIR."
+        raise CommandFailed("home_exists", f"{folder} already exists and is not empty.", fix) from None
+    except HomeUnusable as error:
+        fix = (
+            "Check the free disk space and the parent directory's permissions, or choose another directory with --home."
+        )
+        raise CommandFailed("home_unusable", f"Cannot create {folder}: {error}.", fix) from None
+
+
+def _show_home(
+    made: NewHome, account: WordPressAccount | None, output: Output, home_option: str, intent: Path | None
+) -> None:
+    from server.configuration.loader import CONFIG_NAME
+
+    data = {
+        "home": str(made.home),
+        "installation_id": made.installation_id,
+        "tenant": made.tenant,
+        "operator": made.operator,
+        "operator_key": str(made.operator_key),
+        "issuer_key": str(made.issuer_key),
+        "journal": made.journal,
+        "config": str(made.home / CONFIG_NAME),
+    }
+    ready = (
+        f"It serves the intent in {intent}." if intent else "It is ready to use with the sandbox (local fake services)."
+    )
+    rows = {name.replace("_", " "): data[name] for name in ("operator", "operator_key", "config", "journal")}
+    if account is not None:
+        site, ready = account.site, f"{account.user} can publish on {account.site.url}."
+        data |= {"site": account.name, "url": site.url, "permalinks": site.permalinks, "timezone": site.timezone}
+        rows = {
+            "site name": account.name,
+            "permalinks": site.public_url
+            or (f"like {site.permalinks}" if site.permalinks else "read when you publish"),
+            "time zone": site.timezone or "not detected, so times are shown in UTC",
+            "Remit plugin": "installed" if site.plugin else "not installed (optional)",
+            **rows,
+        }
+    output.show(data, text_line(f"Created {made.home}. {ready}", "bold green"), render_fields(rows.items()))
+    if not output.as_json:  # not wrapped, so that the command can be copied
+        print(
+            "\nNext, start Remit and connect your MCP client:\n"
+            f"  remit up --for claude-desktop --install{home_option}\n"
+            "--for also accepts claude-code, codex, cursor, gemini and vscode."
+        )
+
+
+def upgrade(
+    check: Annotated[bool, typer.Option("--check", help="Run the compatibility check (required).")] = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Check whether it is safe to upgrade to this release.
+
+    Changes nothing, so the old release can keep running. Exits with 1 if this release cannot open the journal or cannot
+    finish some commands.
+    """
+    from server._setup.upgrade import check_upgrade
+    from server.configuration.loader import load_config
+
+    if not check:
+        fix = "Install the new release in a separate environment, then run `remit upgrade --check` from it."
+        raise CommandFailed(
+            "usage", "This command only checks an upgrade; it does not install one.", fix, ExitCode.USAGE
+        )
+    found = asyncio.run(check_upgrade(load_config(home)))
+    rows = [
+        (
+            f"{name} v{version}",
+            len(ids),
+            "supported" if (name, version) not in found.unfinishable_commands else "NOT SUPPORTED",
+        )
+        for (name, version), ids in sorted(found.unfinished.items())
+    ]
+    shown = [render_table(["definition", "unfinished", f"release {installed_version()}"], rows)] if rows else []
+    verdict = "It is safe to upgrade to this release." if found.ok else "This release cannot finish some commands."
+    verdict = verdict if found.can_open_journal else "This release cannot open the journal."
+    count = sum(map(len, found.unfinished.values()))
+    Output(as_json).show(
+        {"release": installed_version(), **found.document()},
+        *shown,
+        *(
+            text_line(f"{name} v{version}: {', '.join(ids)}")
+            for (name, version), ids in sorted(found.unfinishable_commands.items())
+        ),
+        text_line(f"{verdict} Unfinished commands: {count}.", "bold"),
+        *(text_line(f"→ {fix}") for fix in found.required_operator_steps),
+    )
+    raise typer.Exit(ExitCode.OK if found.ok else ExitCode.FAILED)
+
+
+def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Migrate the database to this release's schema.
+
+    Also migrates archives and creates missing tables in your business database.
+    """
+    from execution.store.migrate import check_migratable
+    from execution.store.migrate import migrate as bring
+    from server._connections.journal import check_switch
+    from server.configuration.loader import load_config
+    from server.intents.ports import make_tables
+    from server.jobs.archive import archive_folder
+
+    config = load_config(home)
+    asyncio.run(check_switch(config))
+    archives = sorted(archive_folder(config).glob("*.db"))
+    for file in (config.journal, *archives):
+        check_migratable(file)  # check every file first: the old release cannot open a partly migrated home
+    before, after = bring(config.journal)
+    for archive in archives:
+        bring(archive)
+    make_tables(config)
+    text = (
+        "The database is up to date." if before == after else f"Migrated the database from schema {before} to {after}."
+    )
+    Output(as_json).show({"before": before, "after": after}, text_line(text))

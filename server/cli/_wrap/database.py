@@ -1,0 +1,250 @@
+"""`remit wrap NAME --database URL`: connects a database, and tells `remit unwrap` how to clean up."""
+
+from __future__ import annotations
+
+import getpass
+import re
+import shlex
+import sys
+import textwrap
+from collections.abc import Sequence
+from contextlib import nullcontext, redirect_stdout, suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Final
+
+from adapters._database.settings import Settings
+from adapters._database.setup import preparation
+from adapters._database.setup.plan import Plan, Request, Setup, SetupError
+from adapters._database.setup.url import parse_target
+from execution.api.model import Secret
+from server.authoring.workspace import usage_error
+from server.cli._questions import confirm
+from server.cli._wrap.connector import confirm_setup, save_connector, saved_settings
+from server.cli._wrap.overview import say
+from server.cli.options import with_home
+from server.cli.output import Output
+from server.configuration.loader import Config, ConfigError, environment_variable, load_config
+from server.exits import CommandFailed, ExitCode
+from server.intents.places import validated_places
+from server.machine import UlidGenerator, new_secret
+from server.wrapping._source import required_variable
+
+CONNECTOR: Final = "database"
+_PASSWORDS: Final = ("reader_password", "writer_password")
+_SAVED_KEYS: Final = (
+    *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
+    *("leave_out", "include", "mask", "mask_credentials", "settings_tables"),
+    *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
+)
+_ROW_CHOICES: Final = """
+Run it?
+  y           Run it. The existing policies decide which rows agents get.
+  all         Run it with --all-rows.
+  NAME=VALUE  Run it with --setting NAME=VALUE.
+  n           Change nothing.
+[Y/all/NAME=VALUE/n]: """
+_SUFFIX_CHARS: Final = 6
+
+
+@dataclass(frozen=True, kw_only=True)
+class DatabaseOptions:
+    """The command line's options for a database."""
+
+    target: str | None = field(repr=False)
+    leave_out: Sequence[str]
+    include: Sequence[str]
+    reader: str | None
+    writer: str | None
+    print_sql: bool
+    mask: Sequence[str] = ()
+    all_rows: bool | None = None
+    policy_settings: Sequence[str] = ()
+    subscribers_have: str | None = None
+
+
+def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
+    """Prepare the database and save its settings. A first run that fails leaves nothing in the database."""
+    saved = _saved(name, home)
+    if options.target is None and not (saved and saved.path):
+        url = shlex.quote(saved.url.replace("://", "://OWNER@", 1)) if saved else "URL"
+        fix = with_home(f"Run `remit wrap {name} --database {url}`.", home)
+        raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
+    try:
+        target = parse_target(saved.path if saved and options.target is None else options.target or "")
+        request = Request(
+            saved=saved,
+            marker_schema=_marker_schema(name, saved, options.subscribers_have),
+            new_password=new_secret,
+            ask_password=_ask_password,
+            variable=environment_variable,
+            leave_out=options.leave_out,
+            include=options.include,
+            mask=options.mask,
+            logins=_existing_logins(options),
+            is_for_administrator=options.print_sql,
+            all_rows=options.all_rows,
+            policy_settings=options.policy_settings,
+            are_subscribers_ready=options.subscribers_have is not None,
+        )
+        with preparation.planned(target, request) as first_plan:
+            plan, request = _with_subscribers_ready(first_plan, request, may_ask=not (yes or options.print_sql))
+            if options.print_sql:
+                _print_sql(name, plan, saved, home, output)
+            else:
+                _run(name, _confirmed(plan, request, yes=yes), saved, home, output, yes=yes)
+    except SetupError as error:
+        exit_code = ExitCode.USAGE if error.code in ("usage", "invalid_url") else ExitCode.FAILED
+        raise CommandFailed(error.code, error.message, error.fix, exit_code) from None
+
+
+def removal_sql(config: Config, name: str) -> list[str]:
+    """Return the lines that tell the operator how to remove what setup created in the database."""
+    lines = []
+    with suppress(ConfigError):  # broken settings must not keep the operator from unwrapping
+        for place in validated_places(config, name, Settings).values():
+            lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
+            removal = Setup.of(place.settings.kind)().removal_statements(place.settings)
+            lines += [f"  {statement};" for statement in removal]
+    return lines
+
+
+def _marker_schema(name: str, saved: Settings | None, on_subscribers: str | None) -> str:
+    """Return a new name for the marker's schema, or the one that an earlier attempt printed for subscribers."""
+    if on_subscribers is None:
+        return f"remit_{name}_{UlidGenerator().new('id')[-_SUFFIX_CHARS:].lower()}"
+    expected = re.escape(saved.marker_schema) if saved else f"remit_{name}_[a-z0-9]{{{_SUFFIX_CHARS}}}"
+    if not re.fullmatch(expected, on_subscribers):
+        problem = f'"{on_subscribers}" is not the schema of the marker table of "{name}".'
+        raise usage_error(problem, "Run this without --subscribers-have to get the SQL for the subscribers.")
+    return on_subscribers
+
+
+def _with_subscribers_ready(plan: Plan, request: Request, *, may_ask: bool) -> tuple[Plan, Request]:
+    """Create no marker table that would stop logical replication. --yes cannot know that subscribers are ready."""
+    warning = plan.replication_warning
+    if not warning:
+        return plan, request
+    if may_ask:
+        say(warning)
+        if confirm("Do all subscribers have that table now?", default=False):
+            request = replace(request, are_subscribers_ready=True)
+            return plan.revised(request), request
+    if plan.creates_marker:
+        raise SetupError("marker_published", warning, f"Nothing was changed. {plan.replication_fix}")
+    return replace(plan, notes=[*plan.notes, f"{warning} {plan.replication_fix}"]), request
+
+
+def _confirmed(plan: Plan, request: Request, *, yes: bool) -> Plan:
+    """Show the plan, ask the one question, and return the plan that the operator chose."""
+    shown = _without_passwords(plan.statements)
+    heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
+    lines = [heading, *(textwrap.indent(f"{statement};", "  ") for statement in shown), "", *plan.notes]
+    if yes or not plan.offers_row_choice or request.all_rows is not None:
+        confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
+        return plan
+    say("\n".join(lines))
+    answer = _ask_row_choice()
+    if answer.lower() in ("", "y", "yes"):
+        return plan
+    if answer.lower() in ("a", "all"):
+        chosen = plan.revised(replace(request, all_rows=True))
+    elif "=" in answer:
+        chosen = plan.revised(replace(request, policy_settings=[answer]))
+    else:
+        raise CommandFailed("not_confirmed", "Nothing was written.", "Answer y, or add --yes.")
+    say("\n".join(note for note in chosen.notes if note not in plan.notes))
+    return chosen
+
+
+def _ask_row_choice() -> str:
+    """Without input, the answer is no."""
+    print(_ROW_CHOICES, end="", file=sys.stderr, flush=True)
+    with suppress(OSError):
+        return (sys.stdin.readline() or "n").strip()
+    return "n"
+
+
+def _without_passwords(statements: Sequence[str]) -> list[str]:
+    return [re.sub(r"(PASSWORD|IDENTIFIED BY) '.*'$", r"\1 '<generated>'", statement) for statement in statements]
+
+
+def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
+    try:
+        plan.run()
+        _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
+    except BaseException:
+        if saved is None and not saved_settings(name, CONNECTOR, home):
+            plan.take_back()
+        raise
+
+
+def _print_sql(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
+    """The settings are saved now, because a later run would generate other passwords."""
+    advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
+    with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
+        _save(name, plan, saved, home, output, yes=True, statements=plan.statements, notes=[*plan.notes, advice])
+    if not output.as_json:
+        print(Setup.of(plan.settings.kind)().script(plan.statements))
+
+
+def _save(
+    name: str,
+    plan: Plan,
+    saved: Settings | None,
+    home: Path | None,
+    output: Output,
+    *,
+    yes: bool,
+    statements: Sequence[str],
+    notes: Sequence[str] = (),
+) -> None:
+    settings = plan.settings
+    values = settings.model_dump(mode="json", include=set(_SAVED_KEYS), exclude_defaults=True)
+    changed = {
+        key: getattr(settings, key) for key in _PASSWORDS if getattr(settings, key) is not getattr(saved, key, None)
+    }
+    save_connector(
+        name,
+        CONNECTOR,
+        {key: values.get(key) for key in _SAVED_KEYS},
+        {key: secret and secret.get() for key, secret in changed.items()},
+        home=home,
+        output=output,
+        yes=yes,
+        notes=notes,
+        details={"sql": list(statements), "leave_out": list(settings.leave_out), "notes": list(notes or plan.notes)},
+    )
+
+
+def _saved(name: str, home: Path | None) -> Settings | None:
+    """Return the settings of an earlier run, without the passwords that can no longer be read."""
+    if not saved_settings(name, CONNECTOR, home):
+        return None
+    config = load_config(home)
+    if config.settings.intent[name].tables():
+        raise usage_error(f"[intent.{name}] has places of its own.", "Wrap each database under its own name.")
+    settings: Settings = validated_places(config, name, Settings)["default"].settings
+    return settings.model_copy(update={key: None for key in _PASSWORDS if not _is_readable(getattr(settings, key))})
+
+
+def _is_readable(secret: Secret | None) -> bool:
+    try:
+        return bool(secret and secret.get())
+    except ConfigError:
+        return False
+
+
+def _existing_logins(options: DatabaseOptions) -> list[tuple[str, str | None]]:
+    given = [each.partition("=") for each in (options.reader, options.writer) if each]
+    if len(given) == 1:
+        raise usage_error("--reader and --writer go together.", "Name both logins, or neither.")
+    return [(login, required_variable(variable) if variable else _ask_password(login)) for login, _, variable in given]
+
+
+def _ask_password(login: str) -> str | None:
+    if not (sys.stdin and sys.stdin.isatty()):
+        return None
+    with suppress(EOFError):
+        return getpass.getpass(f"Password of {login}: ") or None
+    return None

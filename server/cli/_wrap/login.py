@@ -1,0 +1,63 @@
+"""The end of `remit wrap`: offers to start Remit at login, and names the next command."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from server.cli._questions import confirm
+from server.cli.errors import as_failure, expected_errors
+from server.cli.options import with_home
+from server.cli.output import Output
+
+
+def offer_start_at_login(home: Path | None, output: Output, *, yes: bool) -> bool:
+    """Return whether the service was installed. Only a person at a terminal is asked, so no script installs one."""
+    if yes or output.as_json or not (sys.stdin and sys.stdin.isatty()):
+        return False
+    from server.cli._run import service
+
+    try:
+        if not _could_install(home) or not confirm("Start Remit now and at every login?", default=False):
+            return False
+        service.install(home=home)
+    except expected_errors() as error:
+        failure = as_failure(error)
+        if failure.code == "interrupted":
+            raise
+        output.note(with_home(f"Remit will not start at login. {failure.message} {failure.fix}", home))
+        return False
+    return True
+
+
+def print_next_step(home: Path | None) -> None:
+    """The lines are not wrapped, so that the command can be copied."""
+    from server.cli._run.up_protection import moved_clients
+    from server.cli._wrap.draft import existing_config
+    from server.configuration.loader import existing_home
+
+    config = existing_config(existing_home(home))
+    if config and config.settings.team.is_shared:
+        print(with_home("\nNext, run `remit up`. If Remit is running, that loads the change.", home))
+    elif config and moved_clients(config):
+        print(with_home("\nNext, run `remit up`, and then restart the client.", home))
+    else:
+        print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
+        print("--for also accepts claude-code, codex, cursor, gemini, opencode and vscode.")
+        print(with_home("For a team, run `remit up --url https://HOST` instead.", home))
+
+
+def _is_supported() -> bool:
+    """Containers and WSL often have `systemctl` without a running systemd, which creates this folder."""
+    return sys.platform == "darwin" or Path("/run/systemd/system").is_dir()
+
+
+def _could_install(home: Path | None) -> bool:
+    from server._setup.user_service import service_for
+    from server.cli._run.service_isolated import isolated_service
+    from server.configuration.loader import load_config
+
+    if not _is_supported():
+        return False
+    config = load_config(home)
+    return not (service_for(config.home).file.exists() or isolated_service(home).is_installed)

@@ -1,0 +1,120 @@
+"""Prints the table of the servers that `remit wrap` is about to save, with what is unusual about each."""
+
+from __future__ import annotations
+
+import sys
+import tomllib
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import redirect_stdout
+from dataclasses import dataclass, field
+from typing import Final
+
+from rich.console import RenderableType
+
+from execution.text.invisible_chars import escape_invisible
+from server.cli._wrap.draft import Preview, ServerDraft
+from server.cli._wrap.review import InstructionsNote
+from server.cli.output import Output, render_table, text_line
+from server.intents._wrapped.file import MODES
+from server.wrapping._source import RoutineNote, name_list
+
+_LEGEND: Final = "read: runs without approval. ask: runs after your approval. off: hidden from agents."
+_NAMES_MAX: Final = 20
+_EXCERPT_CHARS: Final = 80
+_USUAL_REASONS: Final = ("not marked as read-only", "suggested by the ")
+
+
+@dataclass
+class ServerRow:
+    """A line of the table. A server without a draft has a `state` and `notes` that say why."""
+
+    name: str
+    draft: ServerDraft | None = None
+    state: str = ""
+    notes: Sequence[str] = field(default_factory=list)
+
+
+def show_overview(rows: Sequence[ServerRow]) -> None:
+    """Print the counts of each server, and each note that is not routine."""
+    cells: list[tuple[object, ...]] = []
+    notes: dict[str, list[str]] = {}
+    for row in rows:
+        if row.draft is None:
+            cells.append((row.name, None, None, None, row.state))
+            notes[row.name] = list(row.notes)
+            continue
+        preview = row.draft.preview()
+        modes = Counter(choice.mode for choice in row.draft.found)
+        cells.append((row.name, *(modes[mode] for mode in MODES), _abilities(preview)))
+        notes[row.name] = [*_tool_notes(row.draft, names_all=len(rows) == 1), *_short_notes(preview.notes)]
+        row.draft.shown.update(preview.notes)
+    table = render_table(("server", *MODES, ""), cells)
+    show_on_stderr(table, text_line(_LEGEND, "dim"), *map(text_line, grouped_notes(notes)))
+
+
+def show_details(draft: ServerDraft) -> None:
+    """Print every tool and every note of a server."""
+    rows = [
+        (choice.name, choice.mode, choice.note_for(choice.mode), choice.tool and _excerpt(choice.tool.description))
+        for choice in draft.found
+    ]
+    table = render_table((f"tools of {draft.name}", "mode", "note", "description"), rows)
+    show_on_stderr(text_line(""), table, *map(text_line, draft.preview().notes))
+
+
+def show_on_stderr(*shown: RenderableType) -> None:
+    """Print what a question is about, so that stdout has only the result."""
+    with redirect_stdout(sys.stderr):
+        Output(as_json=False).show(None, *shown)
+
+
+def say(text: str) -> None:
+    """Print a reply to the operator's answer."""
+    print(escape_invisible(text, keep="\n"), file=sys.stderr)
+
+
+def grouped_notes(notes: Mapping[str, Iterable[str]]) -> Iterator[str]:
+    """Yield each note once, after the names of the servers to which it applies."""
+    servers = defaultdict[str, list[str]](list)
+    for name, own in notes.items():
+        for note in own:
+            servers[note].append(name)
+    for note, names in servers.items():
+        yield f"{', '.join(names)}: {note}"
+
+
+def _abilities(preview: Preview) -> str:
+    writes = [table for table in tomllib.loads(preview.text)["tools"].values() if table["mode"] == "ask"]
+    diffs = sum("current" in table for table in writes)
+    undos = sum("undo" in table for table in writes)
+    return ", ".join(f"{count} with {what}" for count, what in ((diffs, "a diff"), (undos, "undo")) if count)
+
+
+def _tool_notes(draft: ServerDraft, *, names_all: bool) -> Iterator[str]:
+    """Name the tools that have an unusual reason for their mode. For a single server, name the others too."""
+    groups = defaultdict[tuple[str, str], list[str]](list)
+    for choice in draft.found:
+        if choice.tool is None and not choice.note:
+            continue
+        is_usual = choice.mode != "off" and choice.note.startswith(_USUAL_REASONS)
+        reason = "" if is_usual else choice.note
+        is_limited = choice.upstream_name in draft.limits and choice.mode == draft.limits[choice.upstream_name].mode
+        if (reason or names_all) and not is_limited:
+            groups[choice.mode, reason].append(choice.name)
+    for mode, reason in sorted(groups, key=lambda group: (MODES.index(group[0]), group[1])):
+        yield f"{mode}{reason and f' ({reason})'}: {name_list(groups[mode, reason], _NAMES_MAX)}"
+
+
+def _short_notes(notes: Iterable[str]) -> Iterator[str]:
+    for note in notes:
+        if isinstance(note, InstructionsNote):
+            text = note.partition("\n")[2]
+            yield f'Agents get its instructions, which "details" shows in full: "{_excerpt(text)}"'
+        elif not isinstance(note, RoutineNote):
+            yield note
+
+
+def _excerpt(text: str) -> str:
+    line = " ".join(text.split())
+    return line if len(line) <= _EXCERPT_CHARS else f"{line[:_EXCERPT_CHARS]}…"

@@ -1,0 +1,538 @@
+"""`remit wrap`: puts the tools of a server behind Remit."""
+
+from __future__ import annotations
+
+import logging
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from server.cli._setup.first_operator import FirstOperatorOption, choose_first_operator
+from server.cli._setup.new_home import home_for_wrap
+from server.cli._wrap.sign_in import (
+    ClientIdOption,
+    ClientSecretOption,
+    IssuerOption,
+    RedirectOption,
+    ScopeOption,
+    sign_in_options,
+)
+from server.cli.options import HomeOption, JsonOption
+from server.cli.output import Output, render_table, text_line
+from server.configuration.loader import Config, existing_home
+from server.exits import CommandFailed
+
+if TYPE_CHECKING:
+    from server.cli._wrap.draft import ServerDraft
+    from server.wrapping._choices import ToolChoice
+    from server.wrapping._client_settings.model import Limit
+    from server.wrapping._source import ToolSource
+
+_CONNECTOR_OPTIONS: Final = {
+    "database": (
+        "leave_out",
+        "include",
+        "mask",
+        "reader",
+        "writer",
+        "print_sql",
+        "all_rows",
+        "setting",
+        "subscribers_have",
+    ),
+    "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
+}
+Words = list[str] | None
+_OperationOption = Annotated[
+    Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
+]
+_EnvOption = Annotated[Words, typer.Option(metavar="VAR[=VALUE]", help="Variable that the command needs. Repeatable.")]
+_QueryEnvOption = Annotated[
+    Words, typer.Option(metavar="PARAMETER=VAR", help="Secret parameter of an MCP server's URL. Repeatable.")
+]
+_TrustFolderOption = Annotated[
+    bool, typer.Option("--trust-folder", help="Let the server use a folder that contains the home.")
+]
+_UncheckedBodyOption = Annotated[
+    Words, typer.Option(metavar="TOOL", help="Leave the validation of this request body to the API. Repeatable.")
+]
+_UndoOption = Annotated[
+    Words, typer.Option(metavar="TOOL", help="Confirm the guess at how to undo this API operation. Repeatable.")
+]
+_ProfileOption = Annotated[
+    bool | None,
+    typer.Option("--profile/--no-profile", help="Add or remove the diffs, recovery and undo of a known server."),
+]
+_AllowOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--allow-in-client/--no-allow-in-client",
+        help="With --from: let the client call Remit's tools without its own prompt. --yes does not imply this.",
+    ),
+]
+_FromOption = Annotated[
+    str | None,
+    typer.Option("--from", metavar="CLIENT|FILE", help="Move all servers of an MCP client, or those that you name."),
+]
+
+_DatabaseOption = Annotated[
+    str | None,
+    typer.Option(metavar="URL_OR_FILE", help="A PostgreSQL, MySQL or MariaDB owner's URL, or a SQLite file."),
+]
+_LeaveOutOption = Annotated[
+    Words, typer.Option(metavar="NAME", help="With --database: a schema, table or TABLE.COLUMN to hide. Repeatable.")
+]
+_IncludeOption = Annotated[
+    Words, typer.Option(metavar="NAME", help="With --database: show something that is left out. Repeatable.")
+]
+_MaskOption = Annotated[
+    Words, typer.Option(metavar="COLUMN", help="With --database: give agents a pseudonym of TABLE.COLUMN. Repeatable.")
+]
+_ReaderOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="LOGIN[=VAR]", help="With --database: an existing login for reads, and its password's variable."
+    ),
+]
+_WriterOption = Annotated[
+    str | None, typer.Option(metavar="LOGIN[=VAR]", help="With --database: an existing login for approved writes.")
+]
+_PrintSqlOption = Annotated[
+    bool, typer.Option("--print-sql", help="With --database: print the setup's SQL for an administrator to run.")
+]
+_AllRowsOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--all-rows/--no-all-rows",
+        help="With --database: add or drop policies that lift row security for Remit. --yes does not imply this.",
+    ),
+]
+_SettingOption = Annotated[
+    Words,
+    typer.Option(metavar="NAME=VALUE", help="With --database: a setting that row security policies read. Repeatable."),
+]
+_SubscribersHaveOption = Annotated[
+    str | None,
+    typer.Option(metavar="SCHEMA", help="With --database: confirm that logical replicas have Remit's marker table."),
+]
+_KubernetesOption = Annotated[
+    bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
+]
+_KubeconfigOption = Annotated[
+    str | None, typer.Option(metavar="FILE", help="With --kubernetes: the file to read instead of the usual one.")
+]
+_ContextOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="With --kubernetes: the context to copy instead of the current one.")
+]
+_NamespaceOption = Annotated[
+    Words,
+    typer.Option(metavar="NAME", help="With --kubernetes: a namespace that agents may use, or '*'. Repeatable."),
+]
+_ClusterWideOption = Annotated[
+    bool | None,
+    typer.Option("--cluster-wide/--no-cluster-wide", help="With --kubernetes: allow objects that have no namespace."),
+]
+
+
+def register(app: typer.Typer) -> None:
+    """Add this command."""
+    app.command("wrap")(wrap)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _ServerOptions:
+    """The options that say where the tools come from. `directory` replaces the current folder for a command."""
+
+    command: Sequence[str]
+    url: str | None
+    env: Sequence[str]
+    bearer_env: str | None
+    header_env: Sequence[str]
+    sign_in: bool
+    client_id: str | None
+    client_secret_env: str | None
+    openapi: str | None = None
+    operations: Sequence[str] = ()
+    basic_env: str | None = None
+    profile: bool | None = None
+    undo: Sequence[str] = ()
+    directory: Path | None = None
+    query_env: Sequence[str] = ()
+    sign_in_options: Mapping[str, str] | None = None
+    hidden: Path | None = None
+    source: ToolSource | None = None
+    limits: Mapping[str, Limit] | None = None
+    may_ask: bool = False
+
+
+def wrap(
+    name: Annotated[str, typer.Argument(help="Name of the server. Agents get propose_NAME_* and query_NAME_*.")] = "",
+    command: Annotated[Words, typer.Argument(help="After --, the command that starts a stdio MCP server.")] = None,
+    url: Annotated[str | None, typer.Option(help="URL of a hosted MCP server, or with --openapi of the API.")] = None,
+    openapi: Annotated[str | None, typer.Option(metavar="FILE_OR_URL", help="Description of an HTTP API.")] = None,
+    operation: _OperationOption = None,
+    env: _EnvOption = None,
+    bearer_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with a bearer token.")] = None,
+    basic_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with an API's USER:PASSWORD.")] = None,
+    header_env: Annotated[Words, typer.Option(metavar="HEADER=VAR", help="Secret header. Repeatable.")] = None,
+    query_env: _QueryEnvOption = None,
+    sign_in: Annotated[bool, typer.Option("--sign-in", help="Sign in even if the tool list is public.")] = False,
+    client_id: ClientIdOption = None,
+    client_secret_env: ClientSecretOption = None,
+    scope: ScopeOption = None,
+    issuer: IssuerOption = None,
+    redirect_url: RedirectOption = None,
+    read: Annotated[Words, typer.Option(metavar="TOOL", help="Run this tool without approval. Repeatable.")] = None,
+    ask: Annotated[Words, typer.Option(metavar="TOOL", help="Ask for approval of this tool. Repeatable.")] = None,
+    off: Annotated[Words, typer.Option(metavar="TOOL", help="Hide this tool. Repeatable.")] = None,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Take the safe suggestions without asking.")] = False,
+    trust_folder: _TrustFolderOption = False,
+    unchecked_body: _UncheckedBodyOption = None,
+    undo: _UndoOption = None,
+    profile: _ProfileOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+    origin: _FromOption = None,
+    allow_in_client: _AllowOption = None,
+    database: _DatabaseOption = None,
+    leave_out: _LeaveOutOption = None,
+    include: _IncludeOption = None,
+    mask: _MaskOption = None,
+    reader: _ReaderOption = None,
+    writer: _WriterOption = None,
+    print_sql: _PrintSqlOption = False,
+    kubernetes: _KubernetesOption = False,
+    kubeconfig: _KubeconfigOption = None,
+    context: _ContextOption = None,
+    namespace: _NamespaceOption = None,
+    cluster_wide: _ClusterWideOption = None,
+    all_rows: _AllRowsOption = None,
+    setting: _SettingOption = None,
+    subscribers_have: _SubscribersHaveOption = None,
+    operator: FirstOperatorOption = None,
+) -> None:
+    """Put an MCP server, API, database or cluster behind Remit.
+
+    Reads pass through, and writes need approval.
+
+    This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
+    such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
+
+    --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
+    entries. Tools that the client denies stay off, and those for which it prompts need approval.
+    """
+    home = home_for_wrap(home, Output(as_json))
+    given = SimpleNamespace(**locals())
+    choose_first_operator(operator, home, Output(as_json), may_ask=bool(name or origin) and not yes)
+    if database is not None or (not kubernetes and _saved_connector(given) == "database"):
+        _wrap_database(given)
+    elif kubernetes or _saved_connector(given) == "kubernetes":
+        _wrap_kubernetes(given)
+    else:
+        _refuse_connector_options(given)
+        _wrap_tools(given)
+
+
+def _server_options(given: SimpleNamespace) -> _ServerOptions:
+    """`given` has the parameters of `wrap`, here and below."""
+    implies_sign_in = (given.client_id, given.client_secret_env, given.scope, given.issuer, given.redirect_url)
+    return _ServerOptions(
+        command=given.command or (),
+        url=given.url,
+        env=given.env or (),
+        bearer_env=given.bearer_env,
+        header_env=given.header_env or (),
+        sign_in=given.sign_in or any(implies_sign_in),
+        sign_in_options=sign_in_options(given.scope, given.issuer, given.redirect_url),
+        query_env=given.query_env or (),
+        client_id=given.client_id,
+        client_secret_env=given.client_secret_env,
+        openapi=given.openapi,
+        operations=given.operation or (),
+        basic_env=given.basic_env,
+        profile=given.profile,
+    )
+
+
+def _wrap_tools(given: SimpleNamespace) -> None:
+    """Wrap an MCP server, an API, or the servers of a client."""
+    from server.wrapping._directory import separate_directory
+    from server.wrapping._install import check_home_is_private
+
+    server = _server_options(given)
+    output = Output(given.as_json)
+    if given.origin is not None:
+        names = [*filter(None, [given.name]), *server.command]
+        has_modes = bool(given.read or given.ask or given.off or given.unchecked_body or given.undo)
+        options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client)
+        raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options))
+    name = _checked_name(given.name, given.allow_in_client)
+    folder = existing_home(given.home)
+    server = replace(server, hidden=folder, undo=given.undo or (), may_ask=not given.yes)
+    if not given.trust_folder:
+        check_home_is_private(folder, server.command)
+        server = replace(server, directory=separate_directory(folder, name))
+    patterns = {"read": given.read, "ask": given.ask, "off": given.off, "unchecked-body": given.unchecked_body}
+    _wrap_server(name, server, {key: value or [] for key, value in patterns.items()}, given.yes, given.home, output)
+
+
+def _wrap_database(given: SimpleNamespace) -> None:
+    from server.cli._wrap.database import DatabaseOptions, wrap_database
+
+    options = DatabaseOptions(
+        target=given.database,
+        leave_out=given.leave_out or (),
+        include=given.include or (),
+        mask=given.mask or (),
+        reader=given.reader,
+        writer=given.writer,
+        print_sql=given.print_sql,
+        all_rows=given.all_rows,
+        policy_settings=given.setting or (),
+        subscribers_have=given.subscribers_have,
+    )
+    name = _connector_name(given, "database")
+    wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)
+
+
+def _wrap_kubernetes(given: SimpleNamespace) -> None:
+    from server.cli._wrap.kubernetes import wrap_kubernetes
+
+    wrap_kubernetes(
+        _connector_name(given, "kubernetes"),
+        kubeconfig=given.kubeconfig,
+        context_name=given.context,
+        namespaces=given.namespace or (),
+        cluster_wide=given.cluster_wide,
+        home=given.home,
+        output=Output(given.as_json),
+        yes=given.yes,
+    )
+
+
+def _checked_name(name: str, allow_in_client: bool | None) -> str:
+    """Check the arguments of a run without --from, and return the server's name."""
+    from server.authoring.workspace import check_name, usage_error
+
+    if allow_in_client is not None:
+        raise usage_error("--allow-in-client applies only to a move.", "Add --from CLIENT.")
+    if not name:
+        raise usage_error("Name the server.", "Run `remit wrap NAME -- COMMAND`, or `remit wrap --from CLIENT`.")
+    check_name(name := name.replace("-", "_"))
+    return name
+
+
+def _saved_connector(given: SimpleNamespace) -> str | None:
+    """Return the connector that an earlier run set up under this name."""
+    from server.cli._wrap.draft import existing_config
+    from server.wrapping._install import connector_of
+
+    if given.origin is not None or not given.name:
+        return None
+    return connector_of(existing_config(existing_home(given.home)), given.name.replace("-", "_"))
+
+
+def _connector_name(given: SimpleNamespace, connector: str) -> str:
+    """Check the arguments of a connector's setup, and return its name. It starts no server and has fixed tools."""
+    from server.authoring.workspace import usage_error
+
+    for_tools = (given.origin, given.read, given.ask, given.off, given.unchecked_body, given.undo, given.trust_folder)
+    if any(for_tools) or any(vars(_server_options(given)).values()):
+        problem = f"The {connector} connector reaches the system itself, so it takes no command, URL or tool option."
+        raise usage_error(problem, "Remove those, or wrap the server under another name.")
+    _refuse_connector_options(given, but=connector)
+    return _checked_name(given.name, given.allow_in_client)
+
+
+def _refuse_connector_options(given: SimpleNamespace, *, but: str = "") -> None:
+    from server.authoring.workspace import usage_error
+
+    for connector, names in _CONNECTOR_OPTIONS.items():
+        if connector != but and (used := [name for name in (connector, *names) if getattr(given, name)]):
+            fix = "Remove it." if but else f"Add --{connector}."
+            raise usage_error(f"--{used[0].replace('_', '-')} applies only to the {connector} connector.", fix)
+
+
+def _wrap_from(
+    origin: str,
+    names: Sequence[str],
+    server: _ServerOptions,
+    has_modes: bool,
+    yes: bool,
+    trust_folder: bool,
+    home: Path | None,
+    output: Output,
+    allow: bool | None,
+) -> int:
+    from server.authoring.workspace import usage_error
+    from server.cli._wrap.from_client import wrap_from
+
+    if has_modes or any(value for key, value in vars(server).items() if key not in ("command", "profile")):
+        fix = "Change a server afterwards with `remit wrap NAME`."
+        raise usage_error("--from takes each server's settings from the client, so it excludes that option.", fix)
+
+    def draft(name: str, source: ToolSource, limits: Mapping[str, Limit]) -> ServerDraft:
+        patterns: dict[str, list[str]] = {"read": [], "ask": [], "off": []}
+        return _draft_server(name, replace(server, source=source, limits=limits), patterns, home)
+
+    return wrap_from(origin, names, draft, home, output, trust_folder=trust_folder, yes=yes, allow=allow)
+
+
+def _wrap_server(
+    name: str, server: _ServerOptions, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
+) -> None:
+    from server.cli._wrap.login import offer_start_at_login, print_next_step
+    from server.cli._wrap.overview import ServerRow
+    from server.cli._wrap.question import confirm_servers
+    from server.wrapping._source import RoutineNote
+
+    draft = _draft_server(name, server, patterns, home)
+    has_overview = not yes and bool(draft.undecided)
+    if has_overview:
+        confirm_servers([ServerRow(name, draft)])
+    if not (yes or draft.is_reviewed) and (draft.before or not has_overview):
+        draft.review_server()
+    result = draft.save()
+    notes = result["notes"]
+    shown = [render_table(("tool", "mode", "note"), [(t["name"], t["mode"], t["note"]) for t in result["tools"]])]
+    if has_overview:
+        notes = [note for note in notes if note not in draft.shown and not isinstance(note, RoutineNote)]
+        shown = []
+    created = f"Created the home {result['home']}. " if result["created_home"] else ""
+    output.show(result, *shown, text_line(f"\n{created}Wrote {result['file']}.", "bold green"), *map(text_line, notes))
+    if result["created_home"]:
+        offer_start_at_login(home, output, yes=yes)
+    if not output.as_json:
+        print_next_step(home)
+
+
+def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[str]], home: Path | None) -> ServerDraft:
+    """List the tools, and give them the suggested modes or those that the options and the client set."""
+    from server.cli._wrap.draft import ServerDraft, existing_config
+    from server.cli._wrap.profile import ProfileChoice
+    from server.wrapping import _choices, _install
+
+    folder = existing_home(home)
+    config = existing_config(folder)
+    before = _install.current_text(config, name)
+    saved = tomllib.loads(before or "")
+    source, found = _source_and_choices(name, server, config, saved)
+    profile = ProfileChoice.load(name, folder, config, source, saved, server.profile)
+    profile.suggest_modes(found)
+    _choices.apply_patterns(found, patterns)
+    for _, choice in _choices.matching_choices(found, "unchecked-body", patterns.get("unchecked-body", ())):
+        choice.unchecked_body = True
+    draft = ServerDraft(
+        name=name,
+        source=source,
+        found=found,
+        before=before,
+        profile=profile,
+        limits=server.limits or {},
+        undo=server.undo,
+        folder=folder,
+        home=home,
+    )
+    draft.apply_limits()
+    return draft
+
+
+def _source_and_choices(
+    name: str, server: _ServerOptions, config: Config | None, saved: Mapping[str, Any]
+) -> tuple[ToolSource, list[ToolChoice]]:
+    """Ask the server for its tools, and compare them with its file."""
+    from server.wrapping._choices import tool_choices
+    from server.wrapping._source import ToolSource
+    from server.wrapping._url_secrets import with_path_tokens_as_secrets
+
+    tables = saved.get("tools", {})
+    logging.disable(logging.ERROR)  # the error of this command names the cause
+    try:
+        source = server.source or _load_tool_source(name, _as_hidden_before(server, saved), config, tables)
+    finally:
+        logging.disable(logging.NOTSET)
+    if not (found := tool_choices(name, source.tools if source else None, tables)):
+        raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
+    source = source or ToolSource(system={})
+    return server.source or with_path_tokens_as_secrets(source, server.url, saved), found
+
+
+def _as_hidden_before(server: _ServerOptions, saved: Mapping[str, Any]) -> _ServerOptions:
+    """A file that exists does not get `hide_home`: the operator may have removed it, and a new key ends the rules."""
+    is_wanted = not saved or any(system.get("hide_home") for system in saved["systems"].values())
+    return server if is_wanted else replace(server, hidden=None)
+
+
+def _load_tool_source(
+    name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]
+) -> ToolSource | None:
+    """List the tools. Returns None for a file of HTTP requests, which has no server to ask."""
+    from adapters.transport.network import DIRECT
+    from server.authoring.workspace import usage_error
+    from server.wrapping import _mcp_source
+
+    network = config.network() if config else DIRECT
+    has_key = bool(server.bearer_env or server.header_env or server.query_env)
+    if server.sign_in and (has_key or server.openapi or not server.url):
+        fix = f"Use it with --url only. To sign in again, run `remit sign-in {name}`."
+        raise usage_error("A sign-in needs a hosted MCP server without another credential.", fix)
+    if server.openapi and not server.query_env:
+        return _api_source(name, server, config, tables)
+    if server.operations or server.basic_env:
+        raise usage_error("--operation and --basic-env apply to an HTTP API.", "Add --openapi FILE_OR_URL.")
+    if server.command and server.url:
+        raise usage_error("A command and --url exclude each other.", "Use one of them.")
+    if (server.env and not server.command) or (has_key and (server.openapi or not server.url)):
+        fix = "Use --env with a command, --bearer-env or --header-env with --url, and --query-env with an MCP server's."
+        raise usage_error("That credential does not fit this server.", fix)
+    if server.command:
+        return _mcp_source.source_from_command(
+            server.command, server.env, network, server.directory, hidden=server.hidden
+        )
+    if server.url:
+        try:
+            if not server.sign_in:
+                return _mcp_source.source_from_url(
+                    server.url, server.bearer_env, server.header_env, network, server.query_env
+                )
+        except CommandFailed as error:
+            if has_key or error.code != "not_authenticated":
+                raise
+        return _mcp_source.source_from_sign_in(
+            name, server.url, network, server.client_id, server.client_secret_env, server.sign_in_options
+        )
+    if config is None or name not in config.settings.intent or not tables:
+        fix = "Add -- COMMAND..., --url URL, --openapi FILE_OR_URL, --database URL or --kubernetes."
+        raise usage_error(f'"{name}" is not wrapped yet.', fix)
+    return _mcp_source.source_from_file(config, name) if any("tool" in each for each in tables.values()) else None
+
+
+def _api_source(name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]) -> ToolSource:
+    from adapters.transport.network import DIRECT
+    from server.authoring.workspace import usage_error
+    from server.cli._wrap.groups import ask_for_operations
+    from server.wrapping._openapi.source import ApiOptions, source_from_description
+
+    if server.command or server.env or any("tool" in each for each in tables.values()):
+        raise usage_error(
+            "An API and an MCP server cannot share a name.", "Wrap them separately, without --env for the API."
+        )
+    section = config.settings.intent.get(name) if config and tables else None
+    upstream = [each["upstream"] for each in tables.values() if isinstance(each.get("upstream"), dict)]
+    options = ApiOptions(
+        location=server.openapi or "",
+        patterns=server.operations,
+        url=server.url,
+        bearer_env=server.bearer_env,
+        basic_env=server.basic_env,
+        header_env=server.header_env,
+        known_url=getattr(next(iter(section.places().values())), "url", None) if section else None,
+        known_tools=[str(each.get("name")) for each in upstream],
+        choose=ask_for_operations if server.may_ask else None,
+    )
+    return source_from_description(options, config.network() if config else DIRECT)
