@@ -114,18 +114,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas._purge_urls:max_batch_count",
         "server.configuration.listeners:LOOPBACK",
     ),
-    "server.console.pages": (
-        "execution.store._commands.registry:PageCursor",
-        "execution.store._fleet.workers:",
-        "execution.views.review_case:VerdictOption",
-        "server._access.access:agents_access",
-        "server._rules.rules:list_rules",
-        "server.console._inbox:active_restrictions",
-        "server.console.health:systems_health",
-        "server.console.pending:load_pending_work",
-        "server.jobs.outages:current_outages",
-    ),
-    "server.console.pending": (
+    "server.console._approvals.pending": (
         "execution.policy.approvers:is_proposer",
         "server._permissions.operators:known_operators",
         "collections.abc:Mapping",
@@ -137,10 +126,21 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "itertools:chain",
         "server.installation:Installation",
     ),
-    "server.console.preview": (
+    "server.console._approvals.preview": (
         "execution.sagas.publishing._content.content:ContentRefused",
         "execution.sagas.publishing._content.content:inert_preview_html",
         "execution.sagas.publishing._content.images:image_type",
+    ),
+    "server.console.pages": (
+        "execution.store._commands.registry:PageCursor",
+        "execution.store._fleet.workers:",
+        "execution.views.review_case:VerdictOption",
+        "server._access.access:agents_access",
+        "server._rules.rules:list_rules",
+        "server.console._inbox:active_restrictions",
+        "server.console.health:systems_health",
+        "server.console._approvals.pending:load_pending_work",
+        "server.jobs.outages:current_outages",
     ),
     "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
     "server.intents.declared.expressions": ("jmespath.functions:Functions",),

@@ -16,7 +16,7 @@ from execution.store._approvals.pending import APPROVAL, ApprovalFilter, Pending
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
-from server.console.pending import LISTED_MAX, OVERDUE_MS
+from server.console._approvals.pending import LISTED_MAX, OVERDUE_MS
 from server.installation import Installation
 from server.jobs.digest import ALIKE_SHOWN
 

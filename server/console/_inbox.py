@@ -20,12 +20,12 @@ from execution.store._approvals.attention import WaitingRequest, versions_of
 from server._access.access import agents_access
 from server._approvals import approvals
 from server._setup.server_problems import server_problems
+from server.console._approvals.overlap import earlier_conflicts
+from server.console._approvals.pending import Attention, cleared_cookie_name, load_attention
+from server.console._approvals.queue import queue_items
 from server.console._loosening import load_loosening
-from server.console._overlap import earlier_conflicts
-from server.console._queue import queue_items
 from server.console._undo import undo_offer
 from server.console._visibility import can_see
-from server.console.pending import Attention, cleared_cookie_name, load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs.outages import current_outages
 

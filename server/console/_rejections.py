@@ -17,10 +17,10 @@ from server._access.signing import unsigned_act
 from server._history.lookup import find_status
 from server._repair.apply_act import apply_signed_act
 from server.configuration.roles import OperatorVerb
-from server.console._queue import selected_views
+from server.console._approvals.queue import selected_views
+from server.console._layout.wording import quoted_title
 from server.console.rendering import OperatorRequest, render_page
 from server.console.signing import NO_REASON
-from server.console.wording import quoted_title
 from server.exits import CommandFailed
 
 

@@ -18,8 +18,8 @@ from server._history.lookup import saga_of
 from server._permissions.operators import approvers_for
 from server._repair.undo import start_undo, undo_obstacle
 from server.configuration.roles import ROLES, OperatorVerb
-from server.console._change import Change
-from server.console._queue import change_shown
+from server.console._approvals.queue import change_shown
+from server.console._layout.change import Change
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed, ExitCode
 

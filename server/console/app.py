@@ -26,16 +26,17 @@ from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
-from server.console import _enrollment, _export, _pictures, _queue, _rejections, pages, signing
+from server.console import _pictures, _rejections, pages, signing
 from server.console._access import AccessPages
-from server.console._all_changes import all_changes_csv, all_changes_page
+from server.console._approvals import export, queue
+from server.console._approvals.all_changes import all_changes_csv, all_changes_page
+from server.console._approvals.own_proposals import withdraw_proposal
+from server.console._approvals.pending import load_attention
+from server.console._approvals.preview import preview_page, serve_picture
 from server.console._inbox import inbox_page
-from server.console._own_proposals import withdraw_proposal
 from server.console._rules import RuleForms
-from server.console._undo import request_undo
-from server.console._visibility import check_route
-from server.console.consent import ConsentPages
-from server.console.login import (
+from server.console._sign_in import enrollment
+from server.console._sign_in.login import (
     ATTEMPTS_MAX,
     LoginChallenges,
     lacks_user_verification,
@@ -43,9 +44,10 @@ from server.console.login import (
     passkey_signer,
     signer_of,
 )
-from server.console.login_link import LoginLinkPads, link_id
-from server.console.pending import load_attention
-from server.console.preview import preview_page, serve_picture
+from server.console._sign_in.login_link import LoginLinkPads, link_id
+from server.console._undo import request_undo
+from server.console._visibility import check_route
+from server.console.consent import ConsentPages
 from server.console.rendering import OperatorRequest, render_page, serve_static
 from server.console.sessions import SessionStore
 from server.exits import CommandFailed
@@ -108,9 +110,9 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/login/pad", door.use_link, methods=["POST"]),
         Route("/join", door.join, methods=["GET", "POST"]),
         *_sso_routes(door),
-        Route("/passkeys", door.guard_page(_enrollment.passkeys_page), methods=["GET"]),
-        Route("/passkeys", door.guard_form(_enrollment.enroll), methods=["POST"]),
-        Route("/passkeys/only", door.guard_form(_enrollment.retire_key), methods=["POST"]),
+        Route("/passkeys", door.guard_page(enrollment.passkeys_page), methods=["GET"]),
+        Route("/passkeys", door.guard_form(enrollment.enroll), methods=["POST"]),
+        Route("/passkeys/only", door.guard_form(enrollment.retire_key), methods=["POST"]),
         Route("/logout", door.logout, methods=["POST"]),
         Route("/session", door.session, methods=["GET"]),
         *(Route(path, door.guard_page(show), methods=["GET"]) for path, show in pages.PAGES.items()),
@@ -119,7 +121,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/connect/{decision_id}", door.guard_page(consent.confirm), methods=["GET"]),
         Route("/connect/{decision_id}", door.guard_form(consent.sign), methods=["POST"]),
         Route("/queue", door.guard_page(inbox_page), methods=["GET"]),
-        Route("/queue", door.guard_form(_queue.approve_selection), methods=["POST"]),
+        Route("/queue", door.guard_form(queue.approve_selection), methods=["POST"]),
         Route("/undo/{command_id}", door.guard_form(request_undo), methods=["POST"]),
         Route("/withdrawals/{command_id}", door.guard_form(withdraw_proposal), methods=["POST"]),
         Route("/rejections", door.guard_form(_rejections.prepare_rejections), methods=["POST"]),
@@ -127,8 +129,8 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),
         Route("/commands/{command_id}/changes", door.guard_page(all_changes_page), methods=["GET"]),
         Route("/commands/{command_id}/changes.csv", door.guard_page(all_changes_csv), methods=["GET"]),
-        Route("/approvals.csv", door.guard_page(_export.approvals_csv), methods=["GET"]),
-        Route("/approvals.json", door.guard_page(_export.approvals_json), methods=["GET"]),
+        Route("/approvals.csv", door.guard_page(export.approvals_csv), methods=["GET"]),
+        Route("/approvals.json", door.guard_page(export.approvals_json), methods=["GET"]),
         Route("/access", door.guard_page(access.show), methods=["GET"]),
         Route("/access", door.guard_form(access.prepare), methods=["POST"]),
         Route("/access/{decision_id}", door.guard_page(access.confirm), methods=["GET"]),
@@ -310,7 +312,7 @@ class SessionGuard:
         try:
             return json_response(
                 200,
-                await _enrollment.join_by_invitation(self._reloaded_installation(), request, await _read_form(request)),
+                await enrollment.join_by_invitation(self._reloaded_installation(), request, await _read_form(request)),
             )
         except CommandFailed as error:
             return _error_response(403, error.code, error.message)

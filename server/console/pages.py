@@ -47,23 +47,23 @@ from server._repair.apply_act import freeze_scopes
 from server._rules.similar_calls import similar_calls
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console import signing
+from server.console._approvals.overlap import overtaken
+from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
+from server.console._approvals.pending import load_attention
+from server.console._approvals.queue import calls_shown, change_shown, sequence_of
 from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
-from server.console._overlap import overtaken
-from server.console._own_proposals import is_own, obstacle_to_withdrawal
+from server.console._layout.word_diff import DiffPassage, word_diff
+from server.console._layout.wording import STATES, review_summary
 from server.console._people import people_page
-from server.console._queue import calls_shown, change_shown, sequence_of
 from server.console._rules import rules_page
 from server.console._rulings import Answer, answers_of, name_the_call, question_of
 from server.console._systems import systems_page as systems_page
 from server.console._undo import undo_offer, undo_outlook, undone_call
 from server.console._visibility import without_hidden_commands
-from server.console.pending import load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.console.timeline import passed_checks, timeline_of
-from server.console.word_diff import DiffPassage, word_diff
-from server.console.wording import STATES, review_summary
 from server.exits import CommandFailed
 from server.jobs.archive import load_saga_events
 

@@ -22,8 +22,8 @@ from execution.views.outages import describe_outage, outage_advice
 from server._approvals.call_summary import summarize_call
 from server._history.event_text import event_summary
 from server._permissions.viewer import Viewer
-from server.console import _times, wording
-from server.console._call_tables import with_tables
+from server.console._layout import times, wording
+from server.console._layout.call_tables import with_tables
 from server.console.sessions import ConsoleSession
 from server.installation import Installation
 from server.transport.http_guard import json_response
@@ -98,14 +98,14 @@ _TEMPLATES.filters |= {
     "shown": wording.render_untrusted,
     "with_tables": with_tables,
     "call_summary": summarize_call,
-    "moment": _times.render_moment,
+    "moment": times.render_moment,
     "age": wording.format_duration,
     "said": wording.state_label,
     "tone": wording.state_css_class,
     "step": wording.step_label,
-    "told": _times.render_message,
-    "notice": _times.render_notice,
-    "clock": _times.render_timestamp,
+    "told": times.render_message,
+    "notice": times.render_notice,
+    "clock": times.render_timestamp,
     "ago": wording.format_time_ago,
     "kind": wording.review_kind_title,
     "review_title": wording.review_title,

@@ -9,7 +9,7 @@ from starlette.types import ASGIApp
 
 from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
-from server.console.wording import format_message
+from server.console._layout.wording import format_message
 from tests.desk import OPERATOR, Desk
 from tests.integration.test_services import applied, opening
 from tests.integration.world import PROPOSER, World, proposal

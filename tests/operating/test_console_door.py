@@ -11,8 +11,8 @@ from starlette.types import ASGIApp
 from capabilities.keys import OperatorKey, generate_operator_key, load_operator_key
 from server.app import SystemClock, open_installation
 from server.configuration.loader import load_config
+from server.console._sign_in.login import ATTEMPTS_MAX, CHALLENGE_S
 from server.console.app import COOKIE, console_app
-from server.console.login import ATTEMPTS_MAX, CHALLENGE_S
 from server.console.sessions import IDLE_S, SESSIONS_MAX, WHOLE_S, SessionStore
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import MovableClock

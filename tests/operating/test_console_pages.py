@@ -14,7 +14,7 @@ from execution.views.search import SearchCriteria, search
 from remit import orders
 from remit.orders.memory import MemoryShop
 from remit.testing import Harness
-from server.console.login_link import LINK_S, link_id
+from server.console._sign_in.login_link import LINK_S, link_id
 from server.console.timeline import TimelineGroup, timeline_of
 from tests.integration.test_orders import ORDER
 from tests.integration.test_services import applied, opening

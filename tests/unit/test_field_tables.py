@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from execution.api._change_results import show_changes
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from server.console._change import Diff, change_of
-from server.console._field_tables import Cell, FieldTable
+from server.console._layout.change import Diff, change_of
+from server.console._layout.field_tables import Cell, FieldTable
 
 
 def parts_of(*changes):

@@ -257,7 +257,7 @@ def login(operator: OperatorOption = None, home: HomeOption = None, as_json: Jso
     """
     from server._permissions.operators import operator_with_key
     from server.configuration.loader import load_config
-    from server.console.login_link import LINK_S, login_link
+    from server.console._sign_in.login_link import LINK_S, login_link
 
     config, output = load_config(home), Output(as_json)
     key = operator_with_key(config, operator)

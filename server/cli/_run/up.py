@@ -487,7 +487,7 @@ class UpSession:
 
     async def _login_link_text(self) -> str:
         """A login link is a credential, so it is shown only on a terminal, never in a log file."""
-        from server.console.login_link import LINK_S, login_link
+        from server.console._sign_in.login_link import LINK_S, login_link
 
         if not self.at.config.settings.operator[self.renewal.who.key.name].key_approves:
             return "with your passkey"

@@ -17,7 +17,7 @@ from execution.sagas.publishing._content.content import render
 from server._approvals.approvals import ApprovalScreen, LiveArticle
 from server._approvals.html_text import readable_lines
 from server.cli._approvals.view import render_approval
-from server.console.preview import build_preview_html
+from server.console._approvals.preview import build_preview_html
 from tests.unit.execution.core.rows import saga
 
 LETTERS = st.text("abcdefgh", min_size=1, max_size=6)

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from execution.text._line_diff import unified_diff
 from server._approvals.lookalikes import lookalike_letters
-from server.console._change import change_of, diff_lines
+from server.console._layout.change import change_of, diff_lines
 
 LINES = st.lists(st.text("ab -+@.", max_size=6), min_size=1, max_size=6)
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from execution.proposal import CallView
 from execution.text._line_diff import common_prefix_length
-from server.console._change import Change
+from server.console._layout.change import Change
 
 TABLE_CALLS_MIN: Final = 3
 COLUMNS_MAX: Final = 3

@@ -27,11 +27,11 @@ from server._approvals.recheck import is_outdated, recheck_selection
 from server._approvals.request import missing_diff_note
 from server._approvals.revisions import compare_with_rejected
 from server._approvals.selection import Selection
-from server.console._change import Change, change_of
+from server.console._approvals.pending import load_attention
+from server.console._layout.change import Change, change_of
+from server.console._layout.wording import quoted_title
 from server.console._visibility import can_see, without_hidden_commands
-from server.console.pending import load_attention
 from server.console.rendering import OperatorRequest
-from server.console.wording import quoted_title
 from server.exits import CommandFailed, ExitCode
 
 SEARCHED_MAX: Final = 1_000

@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import CONTINUED
-from server.console._field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
-from server.console.word_diff import DiffSpan, diff_spans
+from server.console._layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
+from server.console._layout.word_diff import DiffSpan, diff_spans
 
 MARKED_CHARS_MAX: Final = 20_000
 """How much of one diff is compared word by word. Later lines are marked only as a whole."""

@@ -10,7 +10,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from execution.proposal import CommandView
-from server.console import wording
+from server.console._layout import wording
 
 _UTC_TIME: Final = re.compile(r"\b\d{1,2} [A-Z][a-z]{2} \d{4}, \d\d:\d\d UTC\b")
 

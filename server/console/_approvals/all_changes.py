@@ -14,8 +14,8 @@ from execution.store._commands import registry
 from server._approvals import approvals
 from server._approvals.all_changes import as_csv, cut_values_note, fields_of, load_all_changes, matching
 from server._history.lookup import find_status
-from server.console._export import _download_response
-from server.console._field_tables import GRID_COLUMNS_MAX, Cell, FieldTable, ObjectDiff
+from server.console._approvals.export import _download_response
+from server.console._layout.field_tables import GRID_COLUMNS_MAX, Cell, FieldTable, ObjectDiff
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
 

@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from server._approvals.diff import CONTINUED
-from server.console.word_diff import DiffSpan, diff_spans
+from server.console._layout.word_diff import DiffSpan, diff_spans
 
 GRID_COLUMNS_MAX: Final = 6
 _MARKED_CHARS_MIN: Final = 50

@@ -1,0 +1,1 @@
+"""The parts of the approval pages: the queue, previews, warnings and downloads."""

@@ -1,0 +1,1 @@
+"""Lays out changes, tables, diffs and times for the templates."""
