@@ -17,7 +17,7 @@ from typing import Final, NoReturn, Protocol
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey, EllipticCurvePublicNumbers
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from _remit import _files
+from _remit import files
 from capabilities import base64url, strict_json
 from capabilities.errors import KeyFileCode, KeyFileError
 from capabilities.file_cache import file_stamp
@@ -117,9 +117,9 @@ class KeySource:
 def load_key_set(path: Path) -> KeySet:
     """Read and check a key set file. Raises KeyFileError; `field` says which member of a key is at fault."""
     try:
-        text = _files.decode(read_public_file(path, bytes_max=JWKS_BYTES_MAX), path)
-        _files.parse_json(text, path)  # the strict parser does not report where a syntax error is
-    except _files.FileError as error:
+        text = files.decode(read_public_file(path, bytes_max=JWKS_BYTES_MAX), path)
+        files.parse_json(text, path)  # the strict parser does not report where a syntax error is
+    except files.FileError as error:
         raise KeyFileError(KeyFileCode.MALFORMED_KEY_SET, str(path), problem=error.problem) from None
     return parse_key_set(text.encode(), path=str(path))
 

@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from _remit import _files, _platform
+from _remit import files, platform
 from capabilities.errors import CredentialCode, CredentialError, KeyFileCode, KeyFileError
 
 PRIVATE_FILE_BYTES_MAX: Final = 4096
@@ -43,23 +43,23 @@ def read_public_file(path: Path, *, bytes_max: int) -> bytes:
 def key_text(raw: bytes, path: Path, code: KeyFileCode = KeyFileCode.MALFORMED_KEY) -> bytes:
     """Return a key file's content as trimmed UTF-8, however an editor saved it. Raise `code` if it is not text."""
     try:
-        return _files.decode(raw, path).strip().encode()
-    except _files.FileError as error:
+        return files.decode(raw, path).strip().encode()
+    except files.FileError as error:
         raise KeyFileError(code, str(path), problem=error.problem) from None
 
 
 def read_secret(path: Path, *, ascii_only: bool = False, bytes_max: int = PRIVATE_FILE_BYTES_MAX) -> str:
     """Return the single-line value in a private file. Also raises FileError, if the content is anything else."""
-    text = _files.decode(read_private_file(path, bytes_max=bytes_max), path)
-    return _files.single_value(text, path, ascii_only=ascii_only)
+    text = files.decode(read_private_file(path, bytes_max=bytes_max), path)
+    return files.single_value(text, path, ascii_only=ascii_only)
 
 
 def read_token_file(path: Path) -> str:
     """Return the token in a private file. Also raises CredentialError, with the FileError as its cause."""
     try:
-        text = _files.decode(_read_checked_file(path, PRIVATE_FILE_BYTES_MAX, _check_token), path)
-        return _files.single_value(text, path, ascii_only=True)
-    except _files.FileError as error:
+        text = files.decode(_read_checked_file(path, PRIVATE_FILE_BYTES_MAX, _check_token), path)
+        return files.single_value(text, path, ascii_only=True)
+    except files.FileError as error:
         raise CredentialError(CredentialCode.MALFORMED_TOKEN) from error
 
 
@@ -71,7 +71,7 @@ def follow_links(path: Path) -> Path:
             found = os.lstat(target)
             if not stat.S_ISLNK(found.st_mode):
                 return target
-            if _platform.POSIX and found.st_uid not in (os.geteuid(), _ROOT):
+            if platform.POSIX and found.st_uid not in (os.geteuid(), _ROOT):
                 problem = "leads through a symbolic link that belongs to another user"
                 raise KeyFileError(KeyFileCode.FOREIGN_OWNER, str(path), problem=problem)
             target = target.parent / os.readlink(target)
@@ -118,18 +118,18 @@ def replace_file(path: Path, content: bytes, *, mode: int) -> None:
 
 def _read_checked_file(path: Path, bytes_max: int, check: Callable[[Path, os.stat_result], None]) -> bytes:
     try:
-        descriptor = os.open(follow_links(path), _platform.READ_FLAGS | _platform.NO_FOLLOW)
+        descriptor = os.open(follow_links(path), platform.READ_FLAGS | platform.NO_FOLLOW)
     except OSError:
         raise KeyFileError(KeyFileCode.UNREADABLE, str(path)) from None
     try:
         found = os.fstat(descriptor)
         if not stat.S_ISREG(found.st_mode):
             raise KeyFileError(KeyFileCode.NOT_REGULAR, str(path))
-        if _platform.POSIX:
+        if platform.POSIX:
             check(path, found)
         with open(descriptor, "rb", closefd=False) as file:
-            return _files.read_stream(file, path, bytes_max=bytes_max)
-    except _files.FileTooLarge as error:
+            return files.read_stream(file, path, bytes_max=bytes_max)
+    except files.FileTooLarge as error:
         raise KeyFileError(KeyFileCode.TOO_LARGE, str(path), problem=error.problem) from None
     finally:
         os.close(descriptor)
@@ -174,13 +174,13 @@ def _write_and_sync(descriptor: int, content: bytes, mode: int) -> None:
         os.fchmod(descriptor, mode)  # the umask may have taken bits away, or mkstemp chosen others
         file.write(content)
         file.flush()
-        _platform.full_sync(descriptor)
+        platform.full_sync(descriptor)
 
 
 def sync_to_disk(path: Path) -> None:
     """Flush a file's content or a directory's entries to disk. A new file needs both."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        _platform.full_sync(descriptor)
+        platform.full_sync(descriptor)
     finally:
         os.close(descriptor)

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 
 if TYPE_CHECKING:
-    from _remit._files import FileError, read_text
+    from _remit.files import FileError, read_text
     from adapters.transport.http import HttpSystem
     from adapters.transport.network import NetworkSettings, Proxy
     from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
@@ -136,7 +136,7 @@ _MODULES = (
     "execution.core._calls.changes",
     "execution.core._plans.readiness",
     "execution.api._credentials",
-    "_remit._files",
+    "_remit.files",
     "adapters.transport.responses",
     "adapters.transport.network",
     "adapters.transport.http",

@@ -1,11 +1,11 @@
 """The entry point of the `remit` command and of `python -m remit`."""
 
-from _remit import _import_path
+from _remit import import_path
 
 
 def main() -> None:
     """Clean the import path, then run the command line."""
-    _import_path.clean()
+    import_path.clean()
     from server.__main__ import main as run
 
     run()

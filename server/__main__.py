@@ -2,8 +2,8 @@
 
 import sys
 
-from _remit import _import_path
-from _remit._platform import POSIX
+from _remit import import_path
+from _remit.platform import POSIX
 
 _ON_WINDOWS = ("connect", "help", "version", "--version")
 _USE_WSL = "On Windows only `remit connect` runs natively, so run this command in WSL (`wsl --install`)."
@@ -29,5 +29,5 @@ def _require_portable_command(arguments: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    _import_path.clean()
+    import_path.clean()
     main()

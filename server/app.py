@@ -11,7 +11,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import replace
 from typing import Final
 
-from _remit._collector import end_start_up
+from _remit.collector import end_start_up
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store.errors import StoreUnusable
 from execution.store.incarnation import (

@@ -7,7 +7,7 @@ import secrets
 import time
 from typing import Final
 
-from _remit._platform import seconds_since_boot
+from _remit.platform import seconds_since_boot
 
 _ALPHABET: Final = "0123456789abcdefghjkmnpqrstvwxyz"
 

@@ -20,7 +20,7 @@ from urllib.parse import urlencode, urlsplit
 
 from pydantic import BaseModel, Field
 
-from _remit import _platform
+from _remit import platform
 from adapters.oauth import token_lifetime_s
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import HttpSystem
@@ -166,12 +166,12 @@ class StoredSignIn:
 
     @asynccontextmanager
     async def _hold_file_lock(self) -> AsyncIterator[None]:
-        descriptor = os.open(self.file.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | _platform.NO_FOLLOW, PRIVATE_MODE)
+        descriptor = os.open(self.file.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | platform.NO_FOLLOW, PRIVATE_MODE)
         try:
             async with asyncio.timeout(LOCK_WAIT_S):
                 while True:
                     with suppress(BlockingIOError):
-                        _platform.lock_file(descriptor, wait=False)
+                        platform.lock_file(descriptor, wait=False)
                         break
                     await asyncio.sleep(_LOCK_POLL_S)
             yield

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
-from _remit._timeouts import timeout
+from _remit.timeouts import timeout
 from execution.api.user_code import UserCodeError
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.outcomes import FailureClass, Unprepared

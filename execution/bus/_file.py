@@ -16,7 +16,7 @@ from typing import Final
 
 import anyio
 
-from _remit import _platform
+from _remit import platform
 
 SUFFIX: Final = ".wake"
 FILE_BYTES_MAX: Final = 256 * 1024
@@ -29,7 +29,7 @@ class FileChannel:
 
     is_queue = False
 
-    def __init__(self, path: Path, descriptor: int, watch: _platform.FileWatch | None) -> None:
+    def __init__(self, path: Path, descriptor: int, watch: platform.FileWatch | None) -> None:
         self._path = path
         self._descriptor = descriptor
         self._watch = watch
@@ -78,7 +78,7 @@ def _open_channel(journal: Path, stack: ExitStack, *, listen: bool) -> FileChann
     status = os.fstat(descriptor)
     if not stat.S_ISREG(status.st_mode) or status.st_nlink > 1:  # a hard link could lead to a file that matters
         raise ConnectionError(f"{path} is not a plain file; delete it")
-    return FileChannel(path, descriptor, stack.enter_context(_platform.watch_file(path)) if listen else None)
+    return FileChannel(path, descriptor, stack.enter_context(platform.watch_file(path)) if listen else None)
 
 
 def _create_signal_file(path: Path, flags: int, journal: os.stat_result) -> int:

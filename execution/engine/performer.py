@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
-from _remit._timeouts import timeout
+from _remit.timeouts import timeout
 from execution.core._decisions.outage import is_outage
 from execution.core.command import StepContext
 from execution.core.definition import (

@@ -32,7 +32,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, insert, select, update
 
-from _remit import _platform
+from _remit import platform
 from capabilities.keyfile import sync_to_disk
 from execution.store import schema
 from execution.store._commands.journal import last_position
@@ -309,7 +309,7 @@ def _is_original_side_file(side: _SideFile, descriptor: int, folder: Path) -> bo
     A restore changes the file's ctime, but so do `chown`, `chmod` and a new hard link. Only a restore puts the content
     into a file that was created later. Where the file system has no birth times, every late ctime counts as a restore.
     """
-    born_ns = _platform.birth_time_ns(descriptor)
+    born_ns = platform.birth_time_ns(descriptor)
     born_after_ms = None if born_ns is None else born_ns // 1_000_000 - side.written_ms
     if born_after_ms is not None and born_after_ms > BORN_WITHIN_MS:
         return False
@@ -323,7 +323,7 @@ def _file_id(descriptor: int, folder: Path) -> str:
     """Identify a file by its inode, because macOS copies birth times, and by its directory, because of hard links."""
     directory = os.open(folder, os.O_RDONLY)
     try:
-        return f"{os.fstat(descriptor).st_ino}:{_platform.birth_time_ns(directory)}"
+        return f"{os.fstat(descriptor).st_ino}:{platform.birth_time_ns(directory)}"
     finally:
         os.close(directory)
 
@@ -401,6 +401,6 @@ def _write_side_file(database: Path, side: _SideFile) -> None:
                 os.fchown(descriptor, owner.st_uid, owner.st_gid)
         file.write(json.dumps(asdict(begun)).encode())
         file.flush()
-        _platform.full_sync(file.fileno())
+        platform.full_sync(file.fileno())
     fresh.replace(path)
     sync_to_disk(path.parent)

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, bindparam, delete, insert, select, update
 
-from _remit import _platform
+from _remit import platform
 from execution.store._drivers.engine import FILE_MODE, database_path
 from execution.store._sql.statements import CompiledQuery
 from execution.store.errors import StoreError
@@ -104,7 +104,7 @@ class SharedRates:
 
     def _take_from_file(self, path: Path, name: str, rate: Rate) -> float:
         with os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE), "r+b") as file:
-            _platform.lock_file(file.fileno(), wait=False)
+            platform.lock_file(file.fileno(), wait=False)
             now_ms = self._now_ms()
             try:
                 stored = json.load(file).items()

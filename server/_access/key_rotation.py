@@ -18,7 +18,7 @@ from typing import Final
 
 import tomlkit
 
-from _remit import _files, _platform
+from _remit import files, platform
 from capabilities.jwks import KeySet, load_key_set, write_key_set
 from capabilities.keyfile import PRIVATE_MODE, replace_file, sync_to_disk
 from capabilities.keys import generate_signing_key, load_signing_key, next_kid, save_private_key
@@ -153,17 +153,17 @@ def _log_rotation(folder: Path, row: dict[str, object]) -> None:
     with os.fdopen(descriptor, "a", encoding="utf-8") as file:
         file.write(json.dumps(row) + "\n")
         file.flush()
-        _platform.full_sync(file.fileno())
+        platform.full_sync(file.fileno())
     sync_to_disk(folder)
 
 
 def _with_key_file(config: Config, file: Path) -> bytes:
     """Return `remit.toml` with a new `issuer.key_file`, keeping its comments, encoding and line endings."""
     path = _config_file(config)
-    raw = _files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
-    document = tomlkit.parse(_files.decode(raw, path))
+    raw = files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
+    document = tomlkit.parse(files.decode(raw, path))
     document["issuer"]["key_file"] = str(file.relative_to(config.home) if file.is_relative_to(config.home) else file)
-    text, encoding = tomlkit.dumps(document), _files.encoding_of(raw)
+    text, encoding = tomlkit.dumps(document), files.encoding_of(raw)
     parse_settings(text, path)  # never write a file that cannot be loaded
     original = raw.decode(encoding)
     mark = "\ufeff" if original.startswith("\ufeff") else ""
@@ -210,7 +210,7 @@ def _lock_home(home: Path) -> Iterator[Config]:
             str(home), error.strerror or "unreadable", "Pass a readable Remit home with --home."
         ) from None
     try:
-        _platform.lock_file(descriptor, wait=True)
+        platform.lock_file(descriptor, wait=True)
         yield load_config(home)
     finally:
         os.close(descriptor)

@@ -23,7 +23,8 @@ from typing import Final, Literal
 
 from pydantic import BaseModel
 
-from _remit import _files, _platform
+from _remit import files as _files
+from _remit import platform
 from capabilities.keyfile import PRIVATE_MODE, sync_to_disk
 from execution.store._maintenance import erased, snapshot
 from execution.text.timestamps import format_timestamp
@@ -130,7 +131,7 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
     with ExitStack() as stack:
         if archive_folder(config).is_dir():  # no command may move to an archive meanwhile
             stack.callback(os.close, lock := os.open(archive_folder(config), os.O_RDONLY))
-            _platform.lock_file(lock, wait=True)
+            platform.lock_file(lock, wait=True)
         copy.mkdir(mode=0o700)
         for path in (path for path in first if path.is_relative_to(home)):
             _copy_file(path, copy / path.relative_to(home))

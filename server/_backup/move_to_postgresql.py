@@ -9,7 +9,7 @@ from typing import Final
 
 import tomlkit
 
-from _remit import _files
+from _remit import files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
@@ -87,7 +87,7 @@ def _append_database_config(config: Config, url: str) -> None:
         section = {"url_file": URL_FILE}
     path = (config.home / CONFIG_NAME).resolve()
     raw = path.read_bytes()
-    encoding = _files.encoding_of(raw)
+    encoding = files.encoding_of(raw)
     text, table = raw.decode(encoding), "\n" + tomlkit.dumps({"database": section})
     text += table.replace("\n", "\r\n") if "\r\n" in text else table
     replace_file(path, text.encode(encoding), mode=path.stat().st_mode & 0o777)

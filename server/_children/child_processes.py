@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from _remit._import_path import RUN_MODULE
+from _remit.import_path import RUN_MODULE
 from server._children import sandbox_process, subprocesses
 from server._children.fork_server import ForkedProcess, ForkServer, Role
 from server.configuration.loader import Config, child_environment, service_environment

@@ -21,7 +21,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from _remit._platform import terminate_at_end_of_input
+from _remit.platform import terminate_at_end_of_input
 from server._children.subprocesses import LINE_BYTES_MAX
 
 REQUEST_BYTES_MAX: Final = 131_072

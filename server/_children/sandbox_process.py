@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from _remit._import_path import RUN_MODULE
+from _remit.import_path import RUN_MODULE
 from server._children import subprocesses
 from server.configuration.loader import Config, ConfigError, child_environment
 

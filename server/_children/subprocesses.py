@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final, Protocol
 
-from _remit._timeouts import timeout
+from _remit.timeouts import timeout
 
 LINE_BYTES_MAX: Final = 1_048_576
 POLL_S: Final = 0.02

@@ -21,7 +21,7 @@ from typing import Any, Final
 import tomlkit
 from tomlkit.items import InlineTable
 
-from _remit import _files
+from _remit import files as _files
 from capabilities.keyfile import PRIVATE_MODE, create_private_file, replace_file
 from server._clients.config import SERVER, McpHost, _windows_launcher
 from server._clients.wsl import windows_folder

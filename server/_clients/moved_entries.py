@@ -15,7 +15,7 @@ from urllib.parse import parse_qsl
 
 from pydantic import BaseModel, Field, ValidationError
 
-from _remit import _platform
+from _remit import platform
 from adapters.upstream._programs import current_program
 from adapters.upstream.calls import with_query
 from capabilities.keyfile import PRIVATE_MODE, replace_file
@@ -76,7 +76,7 @@ class MovedEntries(BaseModel):
 def wrap_lock(home: Path) -> Iterator[None]:
     """Exclude other commands that add or remove a server."""
     with (home / "wrap.lock").open("a") as lock:
-        _platform.lock_file(lock.fileno(), wait=True)
+        platform.lock_file(lock.fileno(), wait=True)
         yield
 
 

@@ -21,7 +21,7 @@ from typing import Any, Final
 import tomlkit
 from tomlkit.exceptions import TOMLKitError
 
-from _remit import _files
+from _remit import files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server._clients.config import SERVER, McpHost
 from server._clients.files import (
@@ -89,8 +89,8 @@ class ClientFile:
         self.is_toml = client is McpHost.CODEX or path.suffix.lower() == ".toml"
         self.is_disposable = False
         """Whether `save` deletes the file if it is empty, because Remit created it."""
-        self._saved = _files.read_bytes(path, bytes_max=BYTES_MAX) if path.exists() else b""
-        self._encoding = _files.encoding_of(self._saved)
+        self._saved = files.read_bytes(path, bytes_max=BYTES_MAX) if path.exists() else b""
+        self._encoding = files.encoding_of(self._saved)
         try:
             text = self._saved.decode(self._encoding)
             self._mark, self._has_crlf = _BOM * text.startswith(_BOM), 0 < text.count("\r\n") == text.count("\n")

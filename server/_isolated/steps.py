@@ -19,7 +19,7 @@ from typing import Any, Final
 
 import tomlkit
 
-from _remit import _files
+from _remit import files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from capabilities.keys import generate_operator_key, save_private_key
 from execution.store._access import authority
@@ -86,7 +86,7 @@ def import_home(home: Path, directories: Mapping[str, str]) -> None:
     config = load_config(home)
     for name in directories.keys() & config.settings.intent.keys():
         file = config.path(config.settings.intent[name].file or "")
-        document = tomlkit.parse(_files.read_text(file, bytes_max=SERVER_BYTES_MAX))
+        document = tomlkit.parse(files.read_text(file, bytes_max=SERVER_BYTES_MAX))
         document["directory"] = directories[name]
         replace_file(file, tomlkit.dumps(document).encode(), mode=PRIVATE_MODE)
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import tomlkit
 
-from _remit import _files, _platform
+from _remit import files, platform
 from capabilities._passkeys import Passkey
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import replace_file
@@ -130,7 +130,7 @@ def edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
     # Without the lock, a concurrent enrollment could write back an operator who was just removed.
     lock = os.open(path.with_name(f".{CONFIG_NAME}.lock"), os.O_CREAT | os.O_RDWR, 0o600)
     try:
-        _platform.lock_file(lock, wait=True)
+        platform.lock_file(lock, wait=True)
         before = path.stat()
         replace_file(path, _changed_config(path, change), mode=stat.S_IMODE(before.st_mode))
         with suppress(PermissionError):  # workers may read the file as its owner or through its group
@@ -143,8 +143,8 @@ def edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
 
 
 def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> bytes:
-    raw = _files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
-    text, encoding = _files.decode(raw, path), _files.encoding_of(raw)
+    raw = files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
+    text, encoding = files.decode(raw, path), files.encoding_of(raw)
     settings = parse_settings(text, path)
     document, expected = tomlkit.parse(text), tomllib.loads(text)
     change(document, settings)

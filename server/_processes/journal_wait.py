@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from _remit import _platform
+from _remit import platform
 from execution.ports.alerts import Alert
 from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreUnavailable, UnknownCommit
@@ -115,7 +115,7 @@ class JournalWait:
         while True:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.stop.wait(), HANGUP_CHECK_S)
-            if self.stop.is_set() or _platform.has_hung_up(self.client):
+            if self.stop.is_set() or platform.has_hung_up(self.client):
                 return
 
     async def _retry_until_reachable(self) -> None:

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from _remit import _platform
+from _remit import platform
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
 from execution.ports import Severity
@@ -196,7 +196,7 @@ async def _bus_with_signals(at: Installation, *, consume: bool) -> AsyncIterator
 def stop_on_signals() -> asyncio.Event:
     """Set by SIGTERM and Ctrl-C."""
     stop = asyncio.Event()
-    _platform.on_termination(stop.set)
+    platform.on_termination(stop.set)
     return stop
 
 

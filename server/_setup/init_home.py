@@ -18,7 +18,7 @@ from typing import Final
 
 import tomlkit
 
-from _remit import _platform
+from _remit import platform
 from adapters.transport.network import NetworkSettings
 from adapters.wordpress.detection import DetectedSite
 from adapters.wordpress_plugin import PLUGIN
@@ -161,7 +161,7 @@ def _create_or_clean_up(
 
 def login_name() -> str:
     """The name of the person at this machine, when it is usable as an operator's name."""
-    name = (_platform.user_name(os.geteuid()) or "").lower()
+    name = (platform.user_name(os.geteuid()) or "").lower()
     return name if is_segment(name) else "operator"
 
 

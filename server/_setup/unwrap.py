@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import tomlkit
 
-from _remit import _files
+from _remit import files as _files
 from capabilities.keyfile import replace_file
 from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState

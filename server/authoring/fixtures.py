@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from _remit import _files
+from _remit import files
 from server.exits import CommandFailed, ExitCode
 from server.machine import UlidGenerator
 
@@ -57,7 +57,7 @@ def split_command(option: str, command: str) -> list[str]:
 
 def json_object(text: str, source: str) -> dict[str, Any]:
     """Parse a JSON object. Raises CommandFailed or FileError."""
-    value = _files.parse_json(text, source)
+    value = files.parse_json(text, source)
     if not isinstance(value, dict):
         raise CommandFailed("usage", f"{source} is not a JSON object.", 'Use the form {"name": value}.', ExitCode.USAGE)
     return value
@@ -76,6 +76,6 @@ def _run_fixture_command(option: str, command: str, arguments: Mapping[str, Any]
         problem = f"could not be started: {error.strerror}"
     else:
         source = f"The output of {option}"
-        return json_object(_files.decode(printed, source), source) if printed.strip() else {}
+        return json_object(files.decode(printed, source), source) if printed.strip() else {}
     fix = "It runs without a shell and gets the arguments as JSON on standard input."
     raise CommandFailed("fixture_failed", f"The {option} command {problem}.", fix)

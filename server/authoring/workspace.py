@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from _remit import _files
+from _remit import files
 from execution.api.compiler import compile_intent
 from execution.api.model import Intent, secret_fields
 from execution.core.outcomes import Unprepared
@@ -113,7 +113,7 @@ def write_skeleton(
         parse_declared_intent(skeleton.text, source=str(path))
     added = f"\n{skeleton.config_section_lines(name, file)}"
     if enable_in:
-        raw = _files.read_bytes(enable_in.home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
+        raw = files.read_bytes(enable_in.home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
         try:
             tomllib.loads(raw.decode("utf-8-sig") + added)
         except ValueError:

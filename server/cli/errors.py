@@ -7,7 +7,7 @@ import json
 
 import typer
 
-from _remit._files import FileError
+from _remit.files import FileError
 from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
 from execution.store.errors import CommandNotFound, StoreError
 from server.configuration.private_files import describe_key_file_error

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import typer
 
-from _remit._collector import begin_start_up
+from _remit.collector import begin_start_up
 from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import _ALL_COMMANDS, CommandGroup, parser_with_examples, walk_commands

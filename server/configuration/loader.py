@@ -21,7 +21,8 @@ from typing import Any, Final, get_args
 
 from pydantic import BaseModel, ValidationError
 
-from _remit import _files, _import_path, _programs
+from _remit import files, programs
+from _remit import import_path as _import_path
 from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import cache_until_changed
@@ -449,7 +450,7 @@ def parse_settings(text: str, file: Path) -> Settings:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         at = re.search(r"\(at line (\d+), column (\d+)\)$", str(error))
-        fix = _files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
+        fix = files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
         raise ConfigError(str(file), f"not valid TOML: {error}", fix) from None
     except (RecursionError, ValueError):
         raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
@@ -478,14 +479,14 @@ def _locate_key(file: Path, where: str, text: str) -> str:
 
 def _read_config_file(file: Path) -> str:
     try:
-        return _files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
+        return files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
     except FileNotFoundError:
         fix = (
             f"If you already have a home, pass --home DIR or set {HOME_VARIABLE}. To create one, run "
             f"`remit init --home {shlex.quote(str(file.parent))}`, adding --wordpress URL for your own site."
         )
         raise ConfigError(str(file), "the file does not exist", fix) from None
-    except _files.FileError as error:
+    except files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
         raise ConfigError(str(file), error.strerror or "unreadable", "Make the file readable for this user.") from None
@@ -517,7 +518,7 @@ def _variable_or_none(name: str) -> str | None:
 
 
 def _lasting_folder(folder: str) -> str:
-    return _programs.lasting_folder(folder, environment_variable("XDG_RUNTIME_DIR"))
+    return programs.lasting_folder(folder, environment_variable("XDG_RUNTIME_DIR"))
 
 
 def _secret_from_environment(where: str, key: str, variable: str) -> ConfigSecret:
@@ -534,7 +535,7 @@ def _secret_from_file(where: str, key: str, path: Path) -> ConfigSecret:
         return ConfigSecret(read_secret(path, ascii_only=key in _HEADER_SECRETS, bytes_max=SECRET_BYTES_MAX))
     except KeyFileError as error:
         raise ConfigError(f"{where}, {key}", *describe_key_file_error(error)) from None
-    except _files.FileError as error:
+    except files.FileError as error:
         raise ConfigError(f"{where}, {key}", str(error), error.fix) from None
 
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
-from _remit import _platform
-from _remit._import_path import RUN_MODULE
+from _remit import platform
+from _remit.import_path import RUN_MODULE
 from server._children import subprocesses
 from server.configuration.loader import child_environment
 from server.exits import CommandFailed
@@ -127,7 +127,7 @@ class DemoProcesses:
                 stdout=asyncio.subprocess.PIPE,
                 stderr=errors,
                 folder=self.folder,
-                before_exec=_platform.terminate_with_parent,
+                before_exec=platform.terminate_with_parent,
             )
         child = DemoProcess(name, process, log)
         self.children.append(child)

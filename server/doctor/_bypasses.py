@@ -12,7 +12,8 @@ from itertools import islice, product
 from pathlib import Path
 from typing import Final
 
-from _remit import _files, _hide_home
+from _remit import files as _files
+from _remit import hide_home
 from execution.ports import Severity, Symptom
 from server._clients.config import McpHost
 from server._clients.files import config_file_of
@@ -117,7 +118,7 @@ def _check_servers(config: Config) -> Iterator[Symptom]:
         path = config.path(config.settings.intent[name].file or "")
         folder = (path.parent / str(file.get("directory", ""))).resolve()
         if system.get("hide_home") is True:
-            if not _hide_home.is_supported():
+            if not hide_home.is_supported():
                 detail, fix = (
                     f"{name} cannot start, because this system has no Landlock",
                     f"Remove hide_home from {path}.",
@@ -129,7 +130,7 @@ def _check_servers(config: Config) -> Iterator[Symptom]:
             yield Symptom(code="server_sees_home", severity=Severity.WARNING, detail=detail, fix=fix)
         else:
             fix = f"Add hide_home = true under [systems.{name}] in {path}, and check it with `remit wrap {name}`."
-            fix = fix if _hide_home.is_supported() else "Run it in a container, or turn off its tools that take a path."
+            fix = fix if hide_home.is_supported() else "Run it in a container, or turn off its tools that take a path."
             detail = f"a tool of {name} that opens files could read the keys"
             yield Symptom(code="server_sees_home", severity=Severity.NOTE, detail=detail, fix=fix)
 

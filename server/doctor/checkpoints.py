@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 from capabilities.errors import CapabilityError, KeyFileError
 from execution.ports import Severity, Symptom
 from execution.store._commands.journal import count_events
@@ -17,8 +17,8 @@ from server.configuration.private_files import describe_key_file_error
 from server.installation import Installation
 from server.jobs.checkpoints import ExportedCheckpoints, export_file, load_public_key, read_exported, with_restart
 
-GET_FLAGS: Final = _platform.GET_FLAGS
-APPEND_ONLY: Final = _platform.APPEND_ONLY
+GET_FLAGS: Final = platform.GET_FLAGS
+APPEND_ONLY: Final = platform.APPEND_ONLY
 
 
 async def check_checkpoints(at: Installation) -> tuple[Symptom, ...]:
@@ -36,14 +36,14 @@ def _check_export_location(database: Path, file: Path) -> Iterator[Symptom]:
         file.exists()
         and database.exists()
         and file.stat().st_dev == database.stat().st_dev
-        and not _platform.is_append_only(file)
+        and not platform.is_append_only(file)
     ):
         yield Symptom(
             code="checkpoints_rewritable",
             severity=Severity.WARNING,
             detail=f"{file.name} is stored with the journal, so both could be altered together",
             fix="Put [checkpoints] file on another machine, or run "
-            f"`{_platform.append_only_command()} {shlex.quote(str(file))}` as root.",
+            f"`{platform.append_only_command()} {shlex.quote(str(file))}` as root.",
         )
 
 

@@ -12,13 +12,13 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.ports import Clock, Severity, Symptom
 
 NOTE_NAME: Final = "clock.json"
-BOOT_ID: Final = _platform.BOOT_ID
+BOOT_ID: Final = platform.BOOT_ID
 STEP_S: Final = 2.0
 """A difference that a declared clock error of J = 2 s does not cover."""
 SLEW: Final = 0.0005
@@ -40,7 +40,7 @@ class ClockReadings:
 
 def record_clock_readings(home: Path, clock: Clock) -> None:
     """Record the clock readings at worker startup. An unwritable home is reported by another check."""
-    noted = ClockReadings(_platform.boot_id(), clock.now_ms(), clock.boot_s())
+    noted = ClockReadings(platform.boot_id(), clock.now_ms(), clock.boot_s())
     try:
         replace_file(home / NOTE_NAME, json.dumps(asdict(noted)).encode(), mode=PRIVATE_MODE)
     except KeyFileError as error:
@@ -58,7 +58,7 @@ def _check_drift_since_start(home: Path, clock: Clock) -> Symptom:
         return Symptom(code="clock_not_noted", detail="no worker has started here yet")
     if not noted.boot_id:
         return Symptom(code="clock_not_comparable", detail="this system has no boot ID to compare clocks by")
-    if noted.boot_id != _platform.boot_id():
+    if noted.boot_id != platform.boot_id():
         return Symptom(code="clock_not_comparable", detail="the machine has rebooted since a worker last started")
     awake_s = clock.boot_s() - noted.boot_s
     stepped_s = (clock.now_ms() - noted.wall_ms) / 1000 - awake_s
@@ -69,7 +69,7 @@ def _check_drift_since_start(home: Path, clock: Clock) -> Symptom:
 
 
 def _check_ntp_sync() -> Symptom:
-    status = _platform.ntp_status()
+    status = platform.ntp_status()
     if status is None:
         return Symptom(code="ntp_unreadable", severity=Severity.NOTE, detail="the NTP status is not available")
     synchronised, error_s = status

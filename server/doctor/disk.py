@@ -9,10 +9,10 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 from execution.ports import Clock, Severity, Symptom
 
-MOUNTS: Final = _platform.MOUNTS
+MOUNTS: Final = platform.MOUNTS
 SYNCS: Final = 8
 SYNC_BYTES: Final = 4096
 TOO_FAST_S: Final = 15e-6
@@ -63,13 +63,13 @@ def _measure_fsyncs(home: Path, clock: Clock) -> list[float]:
             file.write(bytes(SYNC_BYTES))
             file.flush()
             began = clock.awake_s()
-            _platform.full_sync(file.fileno())
+            platform.full_sync(file.fileno())
             times.append(clock.awake_s() - began)
         return times
 
 
 def _check_filesystem(home: Path) -> Symptom:
-    kind = _platform.filesystem_type(home)
+    kind = platform.filesystem_type(home)
     if kind in _IN_MEMORY:
         fix = "Move the home to a disk. In memory, it is lost at the next reboot."
         return Symptom(code="home_in_memory", severity=Severity.WARNING, detail=kind, fix=fix)

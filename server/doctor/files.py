@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform as _platform
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 
-PROCESSES: Final = _platform.PROCESSES
+PROCESSES: Final = platform.PROCESSES
 _OURS: Final = frozenset({"remit", "remit._supervised", "server"})
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
-from _remit import _files
+from _remit import files
 from execution.api.model import DefinitionError, Intent
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
@@ -81,7 +81,7 @@ def server_text(config: Config | None, name: str, path: Path) -> str | None:
     if path.suffix != ".toml":
         return None
     with _explain_file_errors(config, name, path):
-        text = _files.read_text(path, bytes_max=SERVER_BYTES_MAX)
+        text = files.read_text(path, bytes_max=SERVER_BYTES_MAX)
     has_tools = re.search(r"(?m)^[ \t]*\[[ \t]*tools[.\]]", text)
     return text if has_tools and not re.search(r"(?m)^\[\[steps]]", text) else None
 
@@ -101,7 +101,7 @@ def _explain_file_errors(config: Config | None, name: str, path: Path) -> Iterat
             problem = "writable by other users, who could control what Remit sends"
             raise ConfigError(str(path), problem, f"Run `chmod o-w {shlex.quote(str(path))}`.")
         yield
-    except _files.FileError as error:
+    except files.FileError as error:
         raise ConfigError(str(path), f"the file {error.problem}", error.fix) from None
     except OSError as error:
         fix = f"Check `file` under [intent.{name}] in {CONFIG_NAME}. A relative path starts at the home."
@@ -173,7 +173,7 @@ def load_connector(config: Config, name: str) -> Connector | None:
     from execution.api._connector import Connector  # only homes that may use it pay for the import
 
     with _explain_file_errors(config, name, path):
-        found = vars(_import_file(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
+        found = vars(_import_file(path, files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
     return found if isinstance(found, Connector) else None
 
 
@@ -195,7 +195,7 @@ def _load_installed_connector(name: str, where: str) -> Connector:
 
 
 def _load_python_file(config: Config | None, name: str, path: Path) -> Intent:
-    variables = vars(_import_file(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)))
+    variables = vars(_import_file(path, files.read_text(path, bytes_max=CONFIG_BYTES_MAX)))
     intents = [each for each in (variables.get("intent"), *reversed(variables.values())) if isinstance(each, Intent)]
     if not intents:
         raise ConfigError(str(path), "the file defines no intent", f'Add intent = remit.Intent("{name}", ...).')

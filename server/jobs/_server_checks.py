@@ -14,7 +14,7 @@ from execution.store._fleet.server_checks import ServerCheck
 from server.installation import Installation
 
 if TYPE_CHECKING:
-    from server.intents._wrapped._health import ServerFinding
+    from server.intents._wrapped.health import ServerFinding
 
 FIRST_AFTER_S: Final = 3.0
 """Keeps the servers from competing with Remit's own start."""

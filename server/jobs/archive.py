@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
-from _remit import _platform
+from _remit import platform
 from capabilities.keyfile import sync_to_disk
 from execution.admin.erasure import erase
 from execution.admin.operations import OperationRefused
@@ -93,7 +93,7 @@ def _exclusive_lock(place: Path) -> Iterator[None]:
     place.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        _platform.lock_file(descriptor, wait=False)
+        platform.lock_file(descriptor, wait=False)
         yield
     except BlockingIOError:
         raise StoreUnavailable("another process is archiving", "wait for it to finish, then try again") from None

@@ -23,7 +23,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
-from _remit import _files, _platform
+from _remit import files, platform
 from capabilities.errors import KeyFileError, NoteError
 from capabilities.keyfile import PUBLIC_MODE, read_public_file, replace_file, sync_to_disk
 from capabilities.keys import load_private_key, save_private_key
@@ -119,8 +119,8 @@ def load_public_key(config: Config) -> NotePublicKey:
 def read_public_key(path: Path) -> NotePublicKey:
     """Read a public checkpoint key from a file. Raises KeyFileError, ConfigError."""
     try:
-        return decode_note_key(_files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
-    except (NoteError, _files.FileError):
+        return decode_note_key(files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
+    except (NoteError, files.FileError):
         fix = "Restore it from a backup, or from the copy that your auditor holds."
         raise ConfigError(str(path), "not a checkpoint public key", fix) from None
 
@@ -379,7 +379,7 @@ def _append_note(descriptor: int, note: str) -> str:
     if os.write(descriptor, written) != len(written):
         os.ftruncate(descriptor, size)
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-    _platform.full_sync(descriptor)
+    platform.full_sync(descriptor)
     return note
 
 
@@ -393,7 +393,7 @@ async def _open_locked(path: Path) -> AsyncIterator[int]:
         sync_to_disk(path.parent)
         for _ in range(LOCK_TRIES):
             try:
-                _platform.lock_file(descriptor, wait=False)
+                platform.lock_file(descriptor, wait=False)
             except BlockingIOError:
                 await asyncio.sleep(LOCK_POLL_S)
             else:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from _remit import _platform
-from _remit._collector import end_start_up
+from _remit import platform
+from _remit.collector import end_start_up
 from adapters.transport.network import Proxy
 from server.transport.mcp_stdio import ProtocolStreams, serve
 from server.transport.stdio_proxy import RenewingTokens, open_remote_gateway
@@ -26,6 +26,6 @@ async def run_connect(
     """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
     end_start_up()
     stop = asyncio.Event()
-    _platform.on_termination(stop.set)
+    platform.on_termination(stop.set)
     async with open_remote_gateway(url, token_file, version, ca, proxy, sign_in=sign_in) as gateway:
         await serve(gateway.as_server(brief=brief), wire, stop, tools_change=True)

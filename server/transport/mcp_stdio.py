@@ -25,7 +25,7 @@ from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStre
 from mcp.server.lowlevel import NotificationOptions, Server
 from mcp.shared.message import SessionMessage
 
-from _remit import _platform
+from _remit import platform
 from server.agent_api.errors import GatewayRefused
 from server.transport._late_handshake import run_with_late_handshake
 from server.transport.mcp_server import MESSAGE_BYTES_MAX, error_body, parse_message
@@ -53,7 +53,7 @@ class ProtocolStreams:
 
 def take_protocol_streams() -> ProtocolStreams:
     """Keep stdin and stdout for the protocol alone: from here on 0 reads nothing and 1 is stderr."""
-    wire = ProtocolStreams(_platform.duplicate(0), _platform.duplicate(1))
+    wire = ProtocolStreams(platform.duplicate(0), platform.duplicate(1))
     nothing = os.open(os.devnull, os.O_RDONLY)
     os.dup2(nothing, 0)
     os.close(nothing)
@@ -156,7 +156,7 @@ async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> Asy
 async def _feed_reader(descriptor: int, reader: asyncio.StreamReader) -> AsyncGenerator[None, None]:
     """Feed the reader from the event loop, or from a thread for what it cannot poll: files and Windows pipes."""
     mode = os.fstat(descriptor).st_mode
-    if _platform.POSIX and (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)):
+    if platform.POSIX and (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)):
         file = os.fdopen(os.dup(descriptor), "rb", 0)
         loop = asyncio.get_running_loop()
         transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), file)
@@ -200,7 +200,7 @@ Lines = Callable[[str], Awaitable[None]]
 async def _line_writer(descriptor: int) -> Lines:
     """A function that writes one whole line at a time, waiting for a slow reader without blocking the loop."""
     loop = asyncio.get_running_loop()
-    if _platform.POSIX:
+    if platform.POSIX:
         os.set_blocking(descriptor, False)
     turn = asyncio.Lock()
 
@@ -210,7 +210,7 @@ async def _line_writer(descriptor: int) -> Lines:
             while left:
                 try:
                     send = partial(os.write, descriptor, left)
-                    left = left[send() if _platform.POSIX else await _in_daemon_thread(send) :]
+                    left = left[send() if platform.POSIX else await _in_daemon_thread(send) :]
                 except BlockingIOError:
                     await _wait_until_writable(loop, descriptor)
 

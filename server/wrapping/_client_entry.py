@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from _remit import _files
+from _remit import files
 from server._clients.config import McpHost
 from server._clients.moved_entries import Connection
 from server._clients.servers import ClientEntry, ClientFile, _list_at
@@ -164,7 +164,7 @@ class _EntryReader:
     def _env_file(self, directory: Path) -> dict[str, str]:
         if not (name := self._text("envFile")):
             return {}
-        text = _files.read_text(path := directory / os.path.expanduser(name), bytes_max=ENV_FILE_BYTES_MAX)
+        text = files.read_text(path := directory / os.path.expanduser(name), bytes_max=ENV_FILE_BYTES_MAX)
         values = {found[1]: found[2] or found[3] or found[4] or "" for found in _ENV_LINE.finditer(text)}
         self.kept_in += [str(path)] if any(looks_secret(*each) for each in values.items()) else []
         return values
@@ -198,7 +198,7 @@ class _EntryReader:
 
     def _file_content(self, path: Path) -> str:
         """People keep a value in a file of its own because it is a secret."""
-        value = _files.read_text(path, bytes_max=ENV_FILE_BYTES_MAX).strip()
+        value = files.read_text(path, bytes_max=ENV_FILE_BYTES_MAX).strip()
         self.secrets.add(value)
         self.kept_in.append(str(path))
         return value

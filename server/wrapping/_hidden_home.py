@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from _remit import _hide_home
+from _remit import hide_home
 from execution.core.outcomes import Unprepared
 from server.wrapping._containers import runs_container
 from server.wrapping._source import RoutineNote
@@ -26,23 +26,23 @@ def try_hiding(
     exposed = "The server can read Remit's home, with its keys and secrets"
     if runs_container(command):
         return {}, ["The server runs in a container, from which Remit cannot hide its home. Do not mount the home."]
-    if not _hide_home.is_supported():
+    if not hide_home.is_supported():
         return {}, [f"{exposed}: hiding it needs Linux 5.19 or later with Landlock."]
     note: str = RoutineNote("The server cannot read Remit's home (hide_home in its file).")
     if not _can_mount(home):
-        parents = _hide_home.parents_of(str(home))
+        parents = hide_home.parents_of(str(home))
         if needed := _needed_parent(parents, [*command[1:], *values], directory):
             return {}, [f"{exposed}: hiding it here would keep the server from creating files in {needed}."]
         note += f" It also cannot create files directly in {parents[0]} or the folders above that."
     try:
-        start(launcher=_hide_home.launcher(str(home)))
+        start(launcher=hide_home.launcher(str(home)))
     except Unprepared:
         return {}, [f"{exposed}: it did not start with the home hidden. It may use a file there, or need privileges."]
     return {"hide_home": True}, [note]
 
 
 def _can_mount(home: Path) -> bool:
-    command = _hide_home.launcher(str(home), "can-mount")
+    command = hide_home.launcher(str(home), "can-mount")
     return subprocess.run(command, stdin=subprocess.DEVNULL, check=False).returncode == 0  # noqa: S603 (our own script)
 
 

@@ -15,7 +15,8 @@ from typing import Any
 
 import tomlkit
 
-from _remit import _files, _platform
+from _remit import files as _files
+from _remit import platform
 from adapters.upstream.sign_ins import StoredSignIn
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.api.model import secret_fields
@@ -78,7 +79,7 @@ def check_text(name: str, text: str) -> None:
 def install(home: Path, name: str, source: ToolSource, text: str, before: str | None) -> Path:
     """Write everything and return the server's file. `before` is the text that `text` was made from."""
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
-        _platform.lock_file(lock.fileno(), wait=True)
+        platform.lock_file(lock.fileno(), wait=True)
         config = load_config(home)
         if current_text(config, name) != before:
             raise CommandFailed("conflict", f"The file of {name} was edited meanwhile.", "Run this command again.")
@@ -128,7 +129,7 @@ def install_connector(
     removed = [key for key, value in keys.items() if value is None]
     kept = {key: value for key, value in keys.items() if value is not None}
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
-        _platform.lock_file(lock.fileno(), wait=True)
+        platform.lock_file(lock.fileno(), wait=True)
         config = load_config(home)
         if name in config.settings.intent and connector_of(config, name) != connector:
             raise CommandFailed("exists", f'"{name}" is already an intent of this home.', "Choose another name.")

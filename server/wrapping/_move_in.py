@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from _remit._files import FileError
+from _remit.files import FileError
 from capabilities.keyfile import PRIVATE_MODE
 from server._backup.backup import _unused_path
 from server._clients.config import SERVER, McpHost

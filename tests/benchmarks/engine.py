@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from _remit._platform import seconds_since_boot
+from _remit.platform import seconds_since_boot
 from execution.admission.intake import Intake
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.command import DueSaga, StepContext

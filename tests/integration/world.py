@@ -22,7 +22,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final
 
-from _remit._platform import seconds_since_boot
+from _remit.platform import seconds_since_boot
 from adapters.github import ArchiveSettings as Place
 from adapters.mail import SmtpSecurity
 from adapters.sandbox import cloudflare, github, healthchecks

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from _remit import _platform
+from _remit import platform
 from execution.store.errors import StoreUnavailable
 from server.app import open_installation
 from server.cli._run.renewal import TokenRenewal
@@ -88,7 +88,7 @@ async def test_an_outage_of_the_journal_is_not_logged_as_a_loss_of_access(at, mo
 
 def test_a_second_remit_up_says_that_new_options_need_a_restart(desk):
     with (desk.home / LOCK_NAME).open("w") as lock:
-        _platform.lock_file(lock.fileno(), wait=False)
+        platform.lock_file(lock.fileno(), wait=False)
         refused = desk.remit("up", "--allow-rules")
     assert (refused.error, "need a restart" in refused.document["error"]["fix"]) == ("already_running", True)
 
@@ -105,7 +105,7 @@ def test_a_second_remit_up_installs_no_client_if_it_would_ignore_an_option(desk,
 
     def join():
         with (desk.home / LOCK_NAME).open() as lock:
-            _platform.lock_file(lock.fileno(), wait=False)
+            platform.lock_file(lock.fileno(), wait=False)
             return desk.remit(*words)
 
     desk.rewrite(f"port = {load_config(desk.home).settings.http.port}", f"port = {free_port()}")

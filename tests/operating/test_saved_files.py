@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from _remit._files import FileTooLarge, read_stream
+from _remit.files import FileTooLarge, read_stream
 from server.agent_api.callers import read_token
 from server.configuration.loader import ConfigError, load_config
 

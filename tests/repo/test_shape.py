@@ -32,7 +32,7 @@ AMBIENT: Final = re.compile(
 )
 AMBIENT_ALLOWED: Final = {
     "server/machine.py": "the real clock, IDs and randomness",
-    "_remit/_platform.py": "selects the clock that counts sleep",
+    "_remit/platform.py": "selects the clock that counts sleep",
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/upstream/sign_ins.py": "when a token expires, which processes share through a file",
     "adapters/_kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",

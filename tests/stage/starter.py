@@ -130,7 +130,7 @@ def _program_of(args, options):
     if not isinstance(args, list | tuple) or not args or any(options.get(name) for name in special):
         return None
     before_exec = options.get("preexec_fn")
-    if before_exec and before_exec.__module__ not in ("_remit._platform", "tests.stage.starter"):
+    if before_exec and before_exec.__module__ not in ("_remit.platform", "tests.stage.starter"):
         return None
     words = [os.fsdecode(word) for word in args]
     rest = words[1:] if words[0] == sys.executable else words if words[0] in SCRIPTS else []

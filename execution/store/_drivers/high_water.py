@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store.errors import StoreUnavailable
@@ -110,7 +110,7 @@ def _lock_home(home: Path) -> Iterator[None]:
         descriptor = os.open(home / LOCK_NAME, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_MODE)
         try:
             give_to_owner(home / LOCK_NAME)
-            _platform.lock_file(descriptor, wait=True)
+            platform.lock_file(descriptor, wait=True)
             yield
         finally:
             os.close(descriptor)

@@ -15,7 +15,7 @@ from typing import Final
 
 from sqlalchemy import Connection, func, select
 
-from _remit import _platform
+from _remit import platform
 from capabilities.keyfile import sync_to_disk
 from execution.store import schema
 from execution.store._drivers import history
@@ -69,7 +69,7 @@ def append_erasure(path: Path, erased: ErasureRecord) -> None:
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, FILE_MODE), "wb") as file:
             file.write(b"\n" + json.dumps(asdict(erased)).encode() + b"\n")  # the newline ends any torn earlier write
             file.flush()
-            _platform.full_sync(file.fileno())
+            platform.full_sync(file.fileno())
         give_to_owner(path)
         sync_to_disk(path.parent)
     except OSError as error:

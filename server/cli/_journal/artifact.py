@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from _remit import _files
+from _remit import files
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator, with_installation
 from server.cli.output import Output, on_terminal, pluralize, text_line
@@ -60,7 +60,7 @@ def put(
 
     async def run_put(at: Installation) -> None:
         who = acting_operator(at, operator, OperatorVerb.ARTIFACT_PUT)
-        content, now_ms = _files.read_bytes(file, bytes_max=IMAGE_BYTES_MAX), at.clock.now_ms()
+        content, now_ms = files.read_bytes(file, bytes_max=IMAGE_BYTES_MAX), at.clock.now_ms()
         content = _convert_to_utf8(content, file)
         media_type, limit = _validate_media_type(content, MEDIA_TYPES[format_])
 
@@ -86,10 +86,10 @@ def _convert_to_utf8(content: bytes, file: Path) -> bytes:
     if image_type(content) is not None:
         return content
     try:
-        text = _files.decode(content, file)
-    except _files.FileError as error:
+        text = files.decode(content, file)
+    except files.FileError as error:
         raise CommandFailed("not_text", str(error), "Use UTF-8 text, or a PNG, JPEG, GIF or WebP image.") from None
-    return content if _files.encoding_of(content) == "UTF-8" else text.encode()
+    return content if files.encoding_of(content) == "UTF-8" else text.encode()
 
 
 def _validate_media_type(content: bytes, text_type: str) -> tuple[str, int]:

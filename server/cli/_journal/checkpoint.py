@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
-from _remit import _files
+from _remit import files
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_installation
 from server.cli.output import Output, render_document, render_table, text_line
@@ -110,10 +110,10 @@ def check(
     from server.jobs.checkpoints import read_public_key
 
     try:
-        text = _files.read_text(file, bytes_max=DOCUMENT_BYTES_MAX)
-        _files.parse_json(text, file)  # the strict parser does not report where a syntax error is
+        text = files.read_text(file, bytes_max=DOCUMENT_BYTES_MAX)
+        files.parse_json(text, file)  # the strict parser does not report where a syntax error is
         proven = verify_proof(text.encode(), read_public_key(key))
-    except _files.FileError as error:
+    except files.FileError as error:
         raise CommandFailed("malformed_proof", str(error), error.fix) from None
     except ProofRefused as error:
         raise CommandFailed(error.code, f"The proof is invalid: {error}", "Ask the sender for a new proof.") from None

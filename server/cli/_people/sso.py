@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from _remit import _files
+from _remit import files
 from server.cli._people.wording import describe_access
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
@@ -206,13 +206,13 @@ def _read_secret(file: Path | None) -> str:
     if file is None and sys.stdin.isatty():
         text = str(typer.prompt("Client secret (hidden)", hide_input=True, err=True))
     elif str(file) == "-":
-        text = _files.decode(_files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
+        text = files.decode(files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
     elif file is not None and file.expanduser().exists():
-        text = _files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
+        text = files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
     else:  # the message omits the name, which may be the secret itself
         fix = "Give --secret-file an existing file, or - to read stdin."
         raise CommandFailed("usage", "The client secret is missing.", fix, ExitCode.USAGE)
-    return _files.single_value(text, "The client secret")
+    return files.single_value(text, "The client secret")
 
 
 def _access_line(settings: Settings, name: str) -> str:

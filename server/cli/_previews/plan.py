@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
-from _remit import _files
+from _remit import files
 from server.cli._access.decisions import parse_intent
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, with_installation
@@ -52,7 +52,7 @@ def publish(
         from server.agent_api.arguments import CONTENT_BYTES_MAX
 
         # UTF-16 and CRLF can double the size; the exact limit is checked on the decoded text.
-        given["content"] = _files.read_text(content, bytes_max=2 * CONTENT_BYTES_MAX)
+        given["content"] = files.read_text(content, bytes_max=2 * CONTENT_BYTES_MAX)
 
     async def run_publish(at: Installation) -> Preview:
         from server._previews import plans
@@ -194,10 +194,10 @@ def _show_preview(home: Path | None, as_json: bool, work: Callable[[Installation
 def _read_arguments_file(file: Path, fix: str) -> dict[str, Any]:
     name = "Standard input" if str(file) == "-" else str(file)
     if str(file) == "-":
-        text = _files.decode(_files.read_stream(sys.stdin.buffer, name, bytes_max=ARGUMENTS_BYTES_MAX), name)
+        text = files.decode(files.read_stream(sys.stdin.buffer, name, bytes_max=ARGUMENTS_BYTES_MAX), name)
     else:
-        text = _files.read_text(file, bytes_max=ARGUMENTS_BYTES_MAX)
-    given = _files.parse_json(text, name)
+        text = files.read_text(file, bytes_max=ARGUMENTS_BYTES_MAX)
+    given = files.parse_json(text, name)
     if not isinstance(given, dict):
         raise CommandFailed("usage", f"{name} does not contain a JSON object.", fix, ExitCode.USAGE)
     return given

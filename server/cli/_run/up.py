@@ -15,7 +15,7 @@ from typing import IO, TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from _remit import _platform
+from _remit import platform
 from capabilities.errors import KeyFileError
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
@@ -197,7 +197,7 @@ class _UpCommand:
         session = self._session(at)
         with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
             try:
-                _platform.lock_file(lock.fileno(), wait=False)
+                platform.lock_file(lock.fileno(), wait=False)
             except BlockingIOError:
                 lock.seek(0)
                 await self._join(session, lock.read() or self.agent)
@@ -285,7 +285,7 @@ def _wait_for_journal(home: Path | None) -> bool:
 def _is_running(config: Config) -> bool:
     with suppress(FileNotFoundError), (config.home / LOCK_NAME).open("r+", encoding="utf-8") as lock:
         try:
-            _platform.lock_file(lock.fileno(), wait=False)
+            platform.lock_file(lock.fileno(), wait=False)
         except BlockingIOError:
             return True
     return False
@@ -393,7 +393,7 @@ class UpSession:
             else:
                 children.kill()
 
-        _platform.on_termination(on_stop_signal)
+        platform.on_termination(on_stop_signal)
         try:
             with suppress(asyncio.CancelledError):
                 await serving

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from _remit import _platform
+from _remit import platform
 from capabilities.details import grant_action_named
 from capabilities.issuer import DecisionRecord
 from execution.core.events import canonical
@@ -31,7 +31,7 @@ def is_up_running(home: Path) -> bool:
     """Whether a `remit up` holds the home's lock."""
     with suppress(FileNotFoundError), (home / "up.lock").open() as lock:
         try:
-            _platform.lock_file(lock.fileno(), wait=False)
+            platform.lock_file(lock.fileno(), wait=False)
         except BlockingIOError:
             return True
     return False

@@ -12,7 +12,7 @@ from typing import Final
 
 import typer
 
-from _remit import _files
+from _remit import files
 from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from adapters.wordpress import WordPressSite
 from adapters.wordpress.detection import SiteNotFound, detect_site, locate_rest_api, site_url
@@ -125,11 +125,11 @@ def _read_password(file: Path | None) -> str:
     if file is None:
         text = str(typer.prompt("Application password (hidden)", hide_input=True))
     elif str(file) == "-":
-        text = _files.decode(_files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
+        text = files.decode(files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
     else:
-        text = _files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
+        text = files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
     bare = re.sub(r"\x1b\[20[01]~|[^A-Za-z0-9]", "", text)  # WordPress ignores these characters too
-    return bare if _APPLICATION_PASSWORD.fullmatch(bare) else _files.single_value(text, file or "The password")
+    return bare if _APPLICATION_PASSWORD.fullmatch(bare) else files.single_value(text, file or "The password")
 
 
 async def _probe_site(url: str, user: str, password: str, network: NetworkSettings) -> tuple[Symptom, ...]:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 from rich.console import RenderableType
 
-from _remit import _files
+from _remit import files
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, pluralize, render_table, text_line
@@ -142,7 +142,7 @@ def run_test(
         raise workspace.usage_error("The test needs --arguments or --setup.", fix)
     text, source = arguments or "{}", "--arguments"
     if not text.lstrip().startswith(("{", "[")):
-        text, source = _files.read_text(Path(text), bytes_max=ARGUMENTS_BYTES_MAX), text
+        text, source = files.read_text(Path(text), bytes_max=ARGUMENTS_BYTES_MAX), text
     test = FaultTest(tested, place, settings, Fixtures(template=json_object(text, source), setup=setup, count=count))
     chosen = select_scenarios(tested, only or (), skip or ())
     reports: list[ScenarioReport] = []

@@ -15,7 +15,7 @@ from typing import Final
 
 from pydantic import BaseModel, TypeAdapter
 
-from _remit import _platform
+from _remit import platform
 from capabilities.file_cache import cache_until_changed
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.configuration.settings import PasskeySection, Settings
@@ -81,7 +81,7 @@ def changing_memberships(home: Path) -> Iterator[dict[str, Membership]]:
     """Yield the records under a lock, and save them afterwards. Raises CommandFailed, KeyFileError."""
     lock = os.open(home / f".{FILE}.lock", os.O_CREAT | os.O_RDWR, PRIVATE_MODE)
     try:
-        _platform.lock_file(lock, wait=True)
+        platform.lock_file(lock, wait=True)
         memberships = dict(read_memberships(home))
         yield memberships
         write_private_file(home, FILE, _FORMAT.dump_json(memberships, indent=1))

@@ -26,11 +26,11 @@ from execution.core._calls.order import WriteOrder
 from execution.core.events import canonical
 from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal
-from server.intents._wrapped._health import SECRET_UNREADABLE, ServerFinding, examine, mcp_tools_by_system
-from server.intents._wrapped._repeats import with_repeats
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
+from server.intents._wrapped.health import SECRET_UNREADABLE, ServerFinding, examine, mcp_tools_by_system
 from server.intents._wrapped.reads import read_operation
 from server.intents._wrapped.refusals import check_call
+from server.intents._wrapped.repeats import with_repeats
 from server.intents._wrapped.undeclared import split_undeclared
 from server.intents.declared._watch_preview import needs_preview
 from server.intents.declared.expressions import BadValue, render_text

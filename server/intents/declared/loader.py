@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel, ValidationError
 
-from _remit import _files
+from _remit import files
 from execution.api._watch import WatchedIntent
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Step, secret_fields
 from server.configuration.loader import ConfigError
@@ -84,13 +84,13 @@ def parse_declared_intent(
 def syntax_fix(text: str, error: tomllib.TOMLDecodeError) -> str:
     """Return the fix for invalid TOML, naming common causes such as a Markdown fence."""
     at = re.search(r"\(at line (\d+), column (\d+)\)$", str(error))
-    return _files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
+    return files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
 
 
 def _read_intent_file(file: Path) -> str:
     try:
-        return _files.read_text(file, bytes_max=FILE_BYTES_MAX)
-    except _files.FileError as error:
+        return files.read_text(file, bytes_max=FILE_BYTES_MAX)
+    except files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
         raise ConfigError(

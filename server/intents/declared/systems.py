@@ -17,7 +17,7 @@ from urllib.parse import urljoin, urlsplit
 
 from pydantic import BaseModel
 
-from _remit import _hide_home
+from _remit import hide_home
 from adapters.transport.addresses import path_and_query
 from adapters.upstream.calls import SCHEMA_CHANGED as SCHEMA_CHANGED
 from adapters.upstream.calls import Credentials, DeclaredRequest, ToolMismatch, ToolRequest, Upstream, with_query
@@ -141,7 +141,7 @@ class SystemConnection:
                 command=[render_text(word, self._scope) for word in self.system.command or ()],
                 env={name: render_text(value, self._scope) for name, value in self.system.env.items()},
                 env_files={name: render_text(text, self._scope) for name, text in self.system.env_files.items()},
-                launcher=_hide_home.launcher(str(home))
+                launcher=hide_home.launcher(str(home))
                 if self.system.hide_home and (home := self._runtime.home)
                 else (),
                 directory=self._runtime.directory,

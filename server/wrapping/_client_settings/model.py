@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
-from _remit import _files
+from _remit import files
 from server._clients.config import McpHost
 from server._clients.files import config_file_of
 from server._clients.servers import ClientEntry, ClientFile
@@ -146,7 +146,7 @@ class Search:
                 values = _front_matter(path) if path.suffix == ".md" else ClientFile(path, _syntax_of(path)).document
             except CommandFailed as error:
                 self.found.add_obstacle(f"{error.message} It may restrict this server.")
-            except (_files.FileError, OSError, yaml.YAMLError) as error:
+            except (files.FileError, OSError, yaml.YAMLError) as error:
                 cause = error.strerror if isinstance(error, OSError) else "it is not valid"
                 self.found.add_obstacle(f"Cannot read {path}: {cause}. It may restrict this server.")
             self._read[path] = Settings(path, values, self.found)
@@ -204,7 +204,7 @@ def identifier(name: str) -> str:
 
 def front_matter_text(path: Path) -> str:
     """Raises FileError or OSError."""
-    text = _files.read_text(path, bytes_max=TEXT_BYTES_MAX) if path.stat().st_size else ""
+    text = files.read_text(path, bytes_max=TEXT_BYTES_MAX) if path.stat().st_size else ""
     found = re.match(r"---[ \t]*\n(.*?)\n---", text, re.DOTALL)
     return found[1] if found else ""
 

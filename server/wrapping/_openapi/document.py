@@ -14,7 +14,7 @@ from urllib.parse import unquote, urljoin, urlsplit
 
 import yaml
 
-from _remit import _files
+from _remit import files
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import MALFORMED, HttpSystem
 from adapters.transport.network import NetworkSettings
@@ -109,12 +109,12 @@ def load_description(
 ) -> OpenApiDocument:
     """Read a file or download a URL. The credential headers are sent only to `api_origin`. Raises CommandFailed."""
     if not origin_of(location):
-        return OpenApiDocument(_files.read_text(Path(location).expanduser(), bytes_max=BYTES_MAX))
+        return OpenApiDocument(files.read_text(Path(location).expanduser(), bytes_max=BYTES_MAX))
     try:
         content = asyncio.run(_download_api_description(location, network, credentials, api_origin))
     except MALFORMED:
         raise invalid_description_error("has an invalid URL", "Check --openapi.") from None
-    return OpenApiDocument(_files.decode(content, "The API description"))
+    return OpenApiDocument(files.decode(content, "The API description"))
 
 
 async def _download_api_description(

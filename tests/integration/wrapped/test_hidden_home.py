@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from _remit import _hide_home
+from _remit import hide_home
 from server.wrapping import _hidden_home
 from tests.conftest import unavailable
 from tests.testbeds.third_party.servers import installed
@@ -30,7 +30,7 @@ PROBE = {
 
 @pytest.fixture(autouse=True)
 def landlock():
-    if not _hide_home.is_supported():
+    if not hide_home.is_supported():
         unavailable("this system has no Landlock")
 
 
@@ -41,7 +41,7 @@ def test_only_the_home_is_out_of_reach(method, user):
     with tempfile.TemporaryDirectory() as name:
         folder, allowed = Path(name), set()
         script = folder / "launcher.py"
-        script.write_bytes(Path(_hide_home.__file__).read_bytes())
+        script.write_bytes(Path(hide_home.__file__).read_bytes())
         setup = "mkdir home data && echo x > home/secret && ln -s home link"
         if user:
             os.chown(folder, user, user)
@@ -90,7 +90,7 @@ def test_wrap_says_when_it_cannot_hide_the_home(desk, tmp_path, monkeypatch):
     monkeypatch.setattr(_hidden_home, "_can_mount", lambda home: False)
     assert is_hidden("folder_beside", "--env", f"DATA_DIR={tmp_path}/server")
     assert not is_hidden("file_beside", "--env", f"DATA_FILE={tmp_path}/memory.json")
-    monkeypatch.setattr(_hide_home, "is_supported", lambda: False)
+    monkeypatch.setattr(hide_home, "is_supported", lambda: False)
     assert not is_hidden("elsewhere")
     ways = desk.remit("doctor", "--offline").document["symptoms"]
     assert {"server_sees_home", "hide_home_unsupported"} <= {each["code"] for each in ways}

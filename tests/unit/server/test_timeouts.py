@@ -6,7 +6,7 @@ import sys
 from asyncio.subprocess import PIPE
 from contextlib import suppress
 
-from _remit._timeouts import timeout
+from _remit.timeouts import timeout
 from execution.core.outcomes import CannotTell
 from execution.engine.performer import Performer
 from server._children import subprocesses

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 
 import typer
 
-from _remit import _files
+from _remit import files
 from server.exits import CommandFailed, ExitCode
 
 UrlOption = Annotated[
@@ -88,7 +88,7 @@ def read_webhook_url(source: str) -> str:
 def _read_source(source: str) -> str:
     try:
         if source != "-":
-            return _files.read_text(Path(source).expanduser(), bytes_max=WEBHOOK_BYTES_MAX)
+            return files.read_text(Path(source).expanduser(), bytes_max=WEBHOOK_BYTES_MAX)
         if sys.stdin.isatty():
             return getpass.getpass("Slack webhook URL (hidden): ")
         return sys.stdin.readline(WEBHOOK_BYTES_MAX)

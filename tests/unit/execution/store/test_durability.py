@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from _remit._platform import full_sync
+from _remit.platform import full_sync
 from execution.store._maintenance.diagnostics import has_wal_reset_bug
 
 

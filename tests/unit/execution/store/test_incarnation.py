@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from sqlalchemy import Connection
 
-from _remit import _platform
+from _remit import platform
 from execution.store import incarnation as meta
 from execution.store._batches.executors import InlineExecutor
 from execution.store.opening import open_store
@@ -187,7 +187,7 @@ def home(request, tmp_path, monkeypatch):
     asyncio.run(_start(home / "journal.db", 1, "cmd_a"))
     side = home / "journal.db.incarnation"
     with side.open() as file:
-        if _platform.birth_time_ns(file.fileno()) is None:
+        if platform.birth_time_ns(file.fileno()) is None:
             pytest.skip("this file system does not record birth times")
         content = json.load(file)
     if request.param != "current":
@@ -226,5 +226,5 @@ def test_a_hard_link_snapshot_is_itself_a_copy(home):
 
 
 def test_without_birth_times_a_late_change_counts_as_a_restore(home, monkeypatch):
-    monkeypatch.setattr(_platform, "birth_time_ns", lambda descriptor: None)
+    monkeypatch.setattr(platform, "birth_time_ns", lambda descriptor: None)
     assert asyncio.run(_start(home / "journal.db", 2)).changed

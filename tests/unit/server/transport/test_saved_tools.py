@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from _remit import _platform
+from _remit import platform
 from server._processes import processes
 from server.transport import stdio_proxy
 from server.transport.mcp_stdio import ProtocolStreams, read_lines
@@ -55,7 +55,7 @@ async def test_publishing_is_not_offered_to_a_token_without_it(gateway, tmp_path
 async def test_the_client_is_notified_when_the_token_was_renewed(gateway, tmp_path, monkeypatch):
     monkeypatch.setattr(stdio_proxy, "_RELIST_S", 0.01)
     stoppers, (reads, requests), (responses, writes) = [], os.pipe(), os.pipe()
-    monkeypatch.setattr(_platform, "on_termination", stoppers.append)
+    monkeypatch.setattr(platform, "on_termination", stoppers.append)
     token, lines = written(tmp_path / "token", b"a.b.c"), read_lines(responses)
     proxy = asyncio.create_task(processes.run_connect(gateway.url, token, ProtocolStreams(reads, writes), "0", None))
 

@@ -1,4 +1,4 @@
-"""Runs a program on Linux so that it cannot read or change one folder: `_hide_home.py METHOD FOLDER PROGRAM...`.
+"""Runs a program on Linux so that it cannot read or change one folder: `hide_home.py METHOD FOLDER PROGRAM...`.
 
 The method `mount` covers the folder with an empty file system in a private mount namespace. Landlock then keeps the
 program from unmounting it, or from looking through another process's /proc/PID/root.
