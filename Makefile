@@ -18,12 +18,12 @@ JOBS ?= 4
 TESTS ?=
 # What can differ between releases: SQL, logins and backups. CI runs races, faults and random histories only on Debian's.
 POSTGRESQL_TESTS := \
-  $(addprefix tests/database/test_,connection.py reads.py setup.py write_postgresql.py write_statements.py) \
+  $(addprefix tests/adapters/database/test_,connection.py reads.py setup.py write_postgresql.py write_statements.py) \
   $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
-  $(addprefix tests/operating/test_,password_rotation.py postgresql_home.py) \
+  $(addprefix tests/server/connections/test_,password_rotation.py postgresql_home.py) \
   $(addprefix tests/conformance/test_,bus.py shared_limits.py store.py)
-ALL_POSTGRESQL_TESTS := tests/database tests/recovery tests/unit/execution/store tests/cluster/test_operations.py \
-  tests/conformance/test_postgresql_races.py $(filter tests/operating/% tests/conformance/%,$(POSTGRESQL_TESTS))
+ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
+  tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
 BENCH ?=
 SEEDS ?= 100000
 # Many tests take far longer in full than the ten minutes after which pytest takes one to hang.

@@ -11,13 +11,13 @@ from hypothesis import HealthCheck, settings
 
 from server.cli.main import GC_THRESHOLDS
 from tests import loop_clock, ports, result_schemas, sampling
+from tests.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.stage import caches, starter
 from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, has_only_slow_tests, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 from tests.testbeds.pgbouncer import pgbouncer
-from tests.unit.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 
 # Property tests use a fixed seed and no time limits. Pass --hypothesis-profile=default to try random examples.
 settings.register_profile("steady", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -7,7 +7,7 @@ import tomlkit
 
 from tests.desk import furnish
 from tests.integration.plans.conftest import Planner, call
-from tests.integration.wrapped.conftest import WrapDesk
+from tests.server.wrapping.conftest import WrapDesk
 
 __all__ = ["ConnectorAgent", "call", "connected", "connector_home", "message"]
 

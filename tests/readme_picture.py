@@ -7,8 +7,8 @@ from pathlib import Path
 
 from tests.connectors import connected
 from tests.integration.plans.screens import phone
-from tests.integration.wrapped.conftest import WrapDesk
 from tests.repo.tree import ROOT
+from tests.server.wrapping.conftest import WrapDesk
 from tests.testbeds.postgres_cluster import private_postgres
 
 WIDTH, HEIGHT = 1100, 570

@@ -15,9 +15,9 @@ from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from tests.adapters.database.laptop import Laptop, call, reach
 from tests.benchmarks.baselines import Unavailable, output_of, peers_folder, print_ratio
-from tests.database.laptop import Laptop, call, reach
-from tests.operating.visitor import Visitor
+from tests.server.console.visitor import Visitor
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 PEER = "@modelcontextprotocol/server-postgres@0.6.2"

@@ -2,11 +2,11 @@
 
 import asyncio
 
+from tests.adapters.database.beds import MysqlBed
+from tests.adapters.database.laptop import Laptop
+from tests.adapters.database.writing import numbers
 from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.database import EXPECTED_CREDITS, TABLES, report_changes
-from tests.database.beds import MysqlBed
-from tests.database.laptop import Laptop
-from tests.database.writing import numbers
 from tests.testbeds.mysql_server import private_server, program
 
 DURABLE = ("--innodb-flush-log-at-trx-commit=1", "--innodb-flush-method=fsync", "--sync-binlog=1")

@@ -34,8 +34,8 @@ from server.transport.metrics import Metrics
 from tests.benchmarks.baselines import Unavailable
 from tests.desk import furnish
 from tests.e2e.test_approval_rules import SECTIONS, Shop
-from tests.operating.visitor import Visitor
 from tests.repo.tree import ROOT
+from tests.server.console.visitor import Visitor
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 SMALL, LARGE = 80, 8_000

@@ -10,7 +10,7 @@ import time
 from server.cli.options import with_installation
 from server.transport.mcp_server import listed_tool
 from tests.benchmarks.baselines import print_ratio
-from tests.integration.wrapped.conftest import WrapDesk
+from tests.server.wrapping.conftest import WrapDesk
 from tests.testbeds.tools_mcp import Upstream, tool
 
 ROUNDS = 3

@@ -14,9 +14,9 @@ from adapters.sandbox import healthchecks
 from server.configuration.loader import load_config
 from tests.cluster.deployment import DEPLOY, configure, deployment, is_listening
 from tests.cluster.workload import ARTICLE_ID, PENDING, article_id, propose
-from tests.operating.test_password_rotation import Database
 from tests.repo.tree import text
 from tests.sampling import sampled
+from tests.server.connections.test_password_rotation import Database
 from tests.services import free_port
 from tests.testbeds.postgres_cluster import private_postgres
 

@@ -11,8 +11,8 @@ from tests.compat.test_released_home import RELEASED, ReleasedHome
 from tests.connectors import ConnectorAgent
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.world import answer
-from tests.integration.wrapped.conftest import WrapDesk
 from tests.repo.tree import ROOT
+from tests.server.wrapping.conftest import WrapDesk
 
 
 def wrapped_home(release, folder, name, *options, **variables):

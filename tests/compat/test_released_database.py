@@ -2,16 +2,16 @@
 
 import pytest
 
+from tests.adapters.database.beds import OWNER_PASSWORD
+from tests.adapters.database.conftest import db as db
+from tests.adapters.database.conftest import lite as lite
+from tests.adapters.database.conftest import my as my
+from tests.adapters.database.conftest import mysql_servers as mysql_servers
+from tests.adapters.database.conftest import new_mysql_bed as new_mysql_bed
+from tests.adapters.database.conftest import pg as pg
+from tests.adapters.database.writing import SHOP, arguments, dump
 from tests.compat.connector_history import undo_all, upgraded, wrapped_home
 from tests.compat.test_released_home import RELEASED
-from tests.database.beds import OWNER_PASSWORD
-from tests.database.conftest import db as db
-from tests.database.conftest import lite as lite
-from tests.database.conftest import my as my
-from tests.database.conftest import mysql_servers as mysql_servers
-from tests.database.conftest import new_mysql_bed as new_mysql_bed
-from tests.database.conftest import pg as pg
-from tests.database.writing import SHOP, arguments, dump
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.world import answer
 

@@ -19,10 +19,10 @@ from server.configuration.loader import POSTGRESQL_MARKER
 from tests.desk import Desk, Finished
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, answer, environment
-from tests.integration.declared.conftest import api as api
-from tests.integration.declared.test_http_steps import shop as shop
 from tests.pictures import png
 from tests.repo.tree import ROOT
+from tests.server.intents.declared.conftest import api as api
+from tests.server.intents.declared.test_http_steps import shop as shop
 from tests.services import wait_until
 
 pytestmark = pytest.mark.xdist_group("compat")

@@ -5,13 +5,13 @@ import re
 import httpx
 import pytest
 
+from tests.adapters.database.conftest import lite as lite
+from tests.adapters.database.writing import arguments
 from tests.compat.connector_history import wrapped_home
-from tests.database.conftest import lite as lite
-from tests.database.writing import arguments
 from tests.e2e.http_world import http_agent
 from tests.e2e.world import Home, answer
-from tests.operating.passkeys import Device
-from tests.sso.conftest import Person, refusal, setup_command
+from tests.server.console.passkeys import Device
+from tests.server.sso.conftest import Person, refusal, setup_command
 from tests.testbeds.shared_server import SharedServer
 from tests.testbeds.third_party.identity_provider import identity_provider
 

@@ -9,8 +9,8 @@ import pytest
 from tests.compat.test_released_home import RELEASED, ReleasedHome, running_up
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.world import Home, answer
-from tests.operating.passkeys import Device
-from tests.operating.visitor import Visitor
+from tests.server.console.passkeys import Device
+from tests.server.console.visitor import Visitor
 from tests.testbeds.tools_mcp import Upstream, tool
 
 pytestmark = pytest.mark.xdist_group("compat")

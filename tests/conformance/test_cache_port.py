@@ -30,10 +30,10 @@ from execution.core.outcomes import (
     Unprepared,
     Unsent,
 )
+from tests.adapters.raw_server import answering, reply, serving
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker
 from tests.conformance.silences import SILENCES, arm
 from tests.testbeds.openapi import Contract
-from tests.unit.adapters.raw_server import answering, reply, serving
 
 pytestmark = pytest.mark.usefixtures("steady_timeouts")
 PURGE = "POST /cloudflare/client/v4/zones/"

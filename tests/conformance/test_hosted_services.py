@@ -14,8 +14,8 @@ from adapters.webhook import WebhookEndpoint, encode_event
 from execution.core.outcomes import Landed, Lost, Refused, Unsent
 from execution.core.quiescence import Bounds
 from execution.ports import WebhookEvent
+from tests.adapters.raw_server import answering, reply, serving
 from tests.conformance.beds import carry_out
-from tests.unit.adapters.raw_server import answering, reply, serving
 
 TITLE = "<!channel> <https://x.test|bank> [a](b) *R&D* {{DATE(2027-01-01T00:00:00Z)}}"
 DATA = {"site": "blog", "article_id": "a", "version": 1, "title": TITLE, "url": "https://blog.test/a/"}

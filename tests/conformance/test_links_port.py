@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from adapters.links import ASKED_MAX, PublicLinkChecker
-from tests.unit.adapters.raw_server import RawServer, answering, reply, serving
+from tests.adapters.raw_server import RawServer, answering, reply, serving
 
 pytestmark = pytest.mark.usefixtures("steady_timeouts")
 

@@ -24,9 +24,9 @@ from execution.store.errors import CommandNotFound, Stale
 from execution.store.opening import open_store
 from server.machine import UlidGenerator
 from tests.benchmarks.engine import INTENT, Clock, Numbers, new_worker, proposal, proposer
+from tests.execution.store.building import NOW, accept, command, fenced, noted, opened, outcomes, stored, together
 from tests.testbeds.delay_proxy import delay_proxy
 from tests.testbeds.postgres_cluster import private_postgres
-from tests.unit.execution.store.building import NOW, accept, command, fenced, noted, opened, outcomes, stored, together
 
 WAIT_S = 120
 

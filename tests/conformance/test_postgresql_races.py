@@ -23,10 +23,7 @@ from execution.store.errors import FenceRefused, Stale, StoreUnavailable, Unknow
 from execution.store.opening import open_store
 from server.machine import SystemClock, UlidGenerator
 from tests.benchmarks.engine import INTENT, proposal, proposer
-from tests.services import wait_until
-from tests.testbeds.pgbouncer import pgbouncer
-from tests.testbeds.postgres_cluster import failover_url, private_postgres
-from tests.unit.execution.store.building import (
+from tests.execution.store.building import (
     NOW,
     WAIT_S,
     accept,
@@ -38,6 +35,9 @@ from tests.unit.execution.store.building import (
     stored,
     together,
 )
+from tests.services import wait_until
+from tests.testbeds.pgbouncer import pgbouncer
+from tests.testbeds.postgres_cluster import failover_url, private_postgres
 
 ROUNDS = 8
 INCREMENT = "UPDATE authority SET revision = revision + 1"

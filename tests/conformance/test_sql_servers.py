@@ -14,8 +14,8 @@ from execution.ports import Severity
 from tests.conformance.beds import carry_out
 from tests.conformance.test_services_port import CHANGED, SERVICE
 from tests.conftest import unavailable
+from tests.execution.store.postgres import fresh_database
 from tests.testbeds.pgbouncer import PROGRAM, pgbouncer
-from tests.unit.execution.store.postgres import fresh_database
 
 APPLY = "INSERT INTO remit_applications VALUES ('a-1', 'Ada', 'Fibre', 'ada@x.test', 2, 2, 2, true, CURRENT_TIMESTAMP)"
 COUNT = "SELECT count(*) FROM remit_entitlements"

@@ -39,9 +39,8 @@ from execution.store.errors import (
 )
 from execution.store.opening import open_store
 from execution.store.writer import Store
-from tests.integration.world import eventually
-from tests.unit.execution.store import building
-from tests.unit.execution.store.building import (
+from tests.execution.store import building
+from tests.execution.store.building import (
     LATER,
     NOW,
     POLICY,
@@ -54,6 +53,7 @@ from tests.unit.execution.store.building import (
     stored,
     together,
 )
+from tests.integration.world import eventually
 
 DECISION = authority.StoredDecision(
     decision_id="dec_1",

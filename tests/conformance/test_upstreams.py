@@ -14,7 +14,7 @@ from adapters.upstream.http_upstream import HttpExchange, HttpUpstream
 from adapters.upstream.mcp_client import McpServerConnection
 from adapters.upstream.mcp_upstream import McpUpstream
 from execution.core.outcomes import FailureClass, Landed, Lost, Receipt, Unprepared, Unsent
-from tests.integration.declared.conftest import api as api
+from tests.server.intents.declared.conftest import api as api
 from tests.testbeds import plain_mcp
 from tests.testbeds.faulty_mcp import FaultyServer
 

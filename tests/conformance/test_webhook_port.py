@@ -20,10 +20,10 @@ from adapters.webhook import WebhookEndpoint, encode_event, sign_delivery
 from execution.core.outcomes import FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.ports import WebhookEvent
+from tests.adapters.raw_server import answering, reply, self_signed, serving
 from tests.conformance.beds import carry_out
 from tests.conformance.silences import SILENCES, arm
 from tests.services import free_port
-from tests.unit.adapters.raw_server import answering, reply, self_signed, serving
 
 pytestmark = pytest.mark.usefixtures("steady_timeouts")
 EVENT = WebhookEvent(

@@ -12,7 +12,7 @@ from tests.crash.child import Trap, gateway_main, worker_main
 from tests.crash.test_killed_gateway import ARTICLES, Agents, authorised
 from tests.e2e.http_world import listening
 from tests.e2e.world import ForkingHome, Home
-from tests.operating.visitor import Visitor
+from tests.server.console.visitor import Visitor
 from tests.stage.processes import Forked
 from tests.stage.scene import OPERATOR, Scene, staged
 from tests.stage.starter import launching

@@ -24,8 +24,8 @@ from server.intents.ports import build_adapters
 from server.machine import SystemClock
 from tests.desk import furnish
 from tests.e2e.world import Home, agent, answer, served
-from tests.operating.visitor import Visitor, text
 from tests.repo.tree import ROOT
+from tests.server.console.visitor import Visitor, text
 from tests.stage.starter import launching
 
 SECTIONS = """

@@ -15,6 +15,7 @@ from mcp.client.client import Client
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import AuthorizationCodeResult, OAuthClientMetadata
 
+from tests.adapters.raw_server import self_signed
 from tests.browser import browser, missing_browser
 from tests.conftest import unavailable
 from tests.e2e.http_world import listening
@@ -24,7 +25,6 @@ from tests.ports import free_port
 from tests.repo.tree import text
 from tests.services import SYSTEM_PATH
 from tests.stage.starter import launching
-from tests.unit.adapters.raw_server import self_signed
 
 NAME = "Claude <b>Desktop</b>"
 

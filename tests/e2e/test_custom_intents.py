@@ -18,8 +18,8 @@ from server.doctor import run_checks
 from server.intents.ports import build_adapters
 from tests.desk import furnish
 from tests.e2e.world import Agent, Home, answer, environment
-from tests.operating.visitor import Visitor, text
 from tests.repo.tree import ROOT
+from tests.server.console.visitor import Visitor, text
 
 REFUND = {"order_id": "o-1", "cents": 500}
 SECTIONS = """

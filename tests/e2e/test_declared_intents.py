@@ -8,9 +8,9 @@ import pytest
 from tests.desk import furnish
 from tests.e2e.test_custom_intents import approve, issue
 from tests.e2e.world import Home, agent, answer
-from tests.integration.declared.conftest import api as api
-from tests.integration.declared.test_http_steps import REFUND
-from tests.integration.declared.test_http_steps import shop as shop
+from tests.server.intents.declared.conftest import api as api
+from tests.server.intents.declared.test_http_steps import REFUND
+from tests.server.intents.declared.test_http_steps import shop as shop
 
 
 @pytest.mark.slow

@@ -15,9 +15,9 @@ from server.agent_api.tools import IncomingToolCall
 from server.console.app import console_app
 from tests.e2e import test_approval_rules
 from tests.e2e.world import Home
-from tests.operating.test_erased_archives import put_back, saved
-from tests.operating.visitor import Visitor, text
 from tests.repo.tree import ROOT
+from tests.server.console.visitor import Visitor, text
+from tests.server.jobs.test_erased_archives import put_back, saved
 from tests.soak.orders import storefront
 
 shop = test_approval_rules.shop

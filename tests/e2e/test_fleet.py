@@ -23,9 +23,9 @@ from tests.desk import furnish
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.test_custom_intents import approve, issue
 from tests.e2e.world import Home, answer
-from tests.integration.declared.conftest import api as api
-from tests.integration.declared.test_http_steps import REFUND
-from tests.integration.declared.test_http_steps import shop as shop
+from tests.server.intents.declared.conftest import api as api
+from tests.server.intents.declared.test_http_steps import REFUND
+from tests.server.intents.declared.test_http_steps import shop as shop
 from tests.stage.processes import Forked, wait_until
 
 pytestmark = pytest.mark.services

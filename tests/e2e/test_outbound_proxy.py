@@ -4,9 +4,9 @@ import asyncio
 import base64
 import json
 
+from tests.adapters.raw_server import answering, reply, serving
 from tests.e2e.http_world import as_configured
 from tests.stage.starter import launching
-from tests.unit.adapters.raw_server import answering, reply, serving
 
 LOGIN = base64.b64encode(b"me:proxy-canary")
 

@@ -5,6 +5,7 @@ import re
 
 import httpx
 
+from tests.adapters.raw_server import answering, reply, serving
 from tests.e2e.http_world import listening
 from tests.e2e.real import fresh_name, page, real_home, wait_until_taken, working
 from tests.e2e.test_console import chromium as chromium
@@ -14,7 +15,6 @@ from tests.e2e.world import agent, answer
 from tests.pictures import data_url, png
 from tests.stage.starter import launching
 from tests.testbeds.fault_proxy import fault_proxy_before
-from tests.unit.adapters.raw_server import answering, reply, serving
 
 WIDE = (2688, 252)
 """Wide enough for WordPress to replace the file with a scaled one."""

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.adapters.raw_server import self_signed
 from tests.conftest import unavailable
 from tests.e2e.http_world import as_configured, reachable
 from tests.e2e.world import COMMAND_MAX_S, Home, answer
@@ -19,7 +20,6 @@ from tests.ports import free_port
 from tests.repo.tree import text
 from tests.services import SYSTEM_PATH
 from tests.stage.starter import launching
-from tests.unit.adapters.raw_server import self_signed
 
 
 def shown(language: str, first: str) -> str:

@@ -16,7 +16,7 @@ from tests.e2e.http_world import http_agent
 from tests.e2e.real import fresh_name, statuses_of
 from tests.e2e.terminal import Terminal
 from tests.e2e.world import Agent, Home, answer
-from tests.integration.test_connector_tutorial import connector_block, percents
+from tests.execution.api.test_connector_tutorial import connector_block, percents
 from tests.repo.test_commands import blocks
 from tests.repo.tree import ROOT, text
 from tests.services import wait_until

@@ -21,7 +21,7 @@ from tests.conformance.test_bus import broker as broker
 from tests.conformance.test_bus import until
 from tests.e2e.agent_home import Session
 from tests.e2e.test_custom_intents import issue
-from tests.integration.wrapped.conftest import WrapDesk
+from tests.server.wrapping.conftest import WrapDesk
 
 NEVER_S = 3_600.0
 BUSES = ["file", *(pytest.param(name, marks=pytest.mark.services) for name in ("postgresql", "nats"))]

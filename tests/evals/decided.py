@@ -9,8 +9,8 @@ import pytest
 from execution.admin.operations import OperationRefused
 from tests.evals.play import Play
 from tests.evals.situations import situation
+from tests.execution.policy.test_authority import restricting
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE
-from tests.integration.test_authority import restricting
 from tests.sampling import sampled
 from tests.security import forge
 

@@ -31,8 +31,8 @@ from server.agent_api.tools import IncomingToolCall
 from server.console.app import console_app
 from tests.benchmarks.history import history_at
 from tests.e2e.test_approval_rules import shop  # noqa: F401 (a fixture)
-from tests.operating.visitor import Visitor
 from tests.sampling import sampled
+from tests.server.console.visitor import Visitor
 
 EARLY, LATE = 100, sampled(1_000, full=3_000)
 CALLS = rule_totals.CORRECTIONS_MAX

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.test_services import applied, change, opening
+from tests.execution.sagas.provisioning.test_services import applied, change, opening
 from tests.integration.world import proposal
 
 pytestmark = pytest.mark.behaviour("threat.38")

@@ -10,7 +10,7 @@ from execution.core.events import GENESIS, FactType, JournalEvent, chain_hash
 from execution.core.states import State
 from execution.core.transitions import TRANSITIONS, Trigger, replay_transitions
 from execution.core.unit_of_work import UnitOfWork
-from tests.unit.execution.core.rows import row, saga
+from tests.execution.core.rows import row, saga
 
 IDS = ("cmd_root", "cmd_1", "cmd_2")
 

@@ -13,9 +13,9 @@ from server.console.app import console_app
 from server.jobs import _waiting_drafts
 from tests.e2e.real import fresh_name, page
 from tests.integration.world import eventually
-from tests.operating.visitor import Visitor
 from tests.pictures import png
 from tests.reads.conftest import newsroom
+from tests.server.console.visitor import Visitor
 
 pytestmark = pytest.mark.services
 PARAGRAPH = "<!-- wp:paragraph -->\n<p>{}</p>\n<!-- /wp:paragraph -->"

@@ -15,7 +15,7 @@ from execution.ports._reads import ReadFailed
 from execution.store._reads import reads
 from server.agent_api._read_pages import PAGE_BYTES, pages_of
 from server.console.app import console_app
-from tests.operating.visitor import Visitor
+from tests.server.console.visitor import Visitor
 
 
 def answer_with(room, run, **changes):

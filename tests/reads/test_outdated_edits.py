@@ -3,8 +3,8 @@
 import asyncio
 
 from tests.editorial.steps import paragraph, swap
-from tests.integration.wrapped.console import operating
-from tests.operating.visitor import text
+from tests.server.console.visitor import text
+from tests.server.wrapping.console import operating
 
 
 async def test_the_page_names_the_edit_whose_post_has_changed(room):

@@ -8,10 +8,10 @@ from execution.api._read_runner import _success_columns
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from tests.adapters.database.conftest import lite as lite
 from tests.connectors import connected
-from tests.database.conftest import lite as lite
-from tests.integration.wrapped.conftest import desk as desk
-from tests.operating.visitor import Visitor
+from tests.server.console.visitor import Visitor
+from tests.server.wrapping.conftest import desk as desk
 from tests.testbeds.tools_mcp import Upstream, tool
 
 

@@ -17,11 +17,11 @@ from contextlib import contextmanager
 
 import httpx
 
+from tests.adapters.raw_server import self_signed
 from tests.conftest import unavailable
 from tests.ports import free_port
 from tests.services import SYSTEM_PATH
 from tests.testbeds.child import Child
-from tests.unit.adapters.raw_server import self_signed
 
 NGINX = """\
 daemon off; master_process off; pid {folder}/pid; error_log stderr;

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.desk import furnish
-from tests.integration.wrapped.conftest import Agent, WrapDesk
 from tests.repo.tree import ROOT
+from tests.server.wrapping.conftest import Agent, WrapDesk
 from tests.services import wait_until
 from tests.testbeds.third_party.servers import installed
 

@@ -20,9 +20,9 @@ from server.app import open_installation
 from server.cli.main import main
 from server.configuration.loader import load_config
 from tests.e2e.test_custom_intents import issue
-from tests.integration.wrapped.conftest import QuickApprover
-from tests.integration.wrapped.profiled import until
 from tests.sampling import IS_FULL
+from tests.server.wrapping.conftest import QuickApprover
+from tests.server.wrapping.profiled import until
 from tests.stage.processes import Forked
 from tests.testbeds.fault_proxy import Armed, Fault
 

@@ -11,7 +11,7 @@ from server.console.app import console_app
 from server.transport.http_server import bind, serve
 from tests.browser import browser, missing_browser
 from tests.conftest import unavailable
-from tests.operating.test_console_browser import Threaded
+from tests.server.console.test_browser import Threaded
 from tests.testbeds.third_party.servers import installed
 
 WIDTH, HEIGHT = 390, 664

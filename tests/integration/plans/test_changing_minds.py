@@ -5,8 +5,8 @@ import contextlib
 import pytest
 
 from tests.integration.plans.conftest import Planner, call
-from tests.integration.wrapped.connected import ended
-from tests.integration.wrapped.profiled import git, new_repository, serving, undo, write
+from tests.server.wrapping.connected import ended
+from tests.server.wrapping.profiled import git, new_repository, serving, undo, write
 from tests.testbeds.third_party import servers
 from tests.testbeds.tools_mcp import Upstream, tool
 

@@ -8,8 +8,8 @@ import pytest
 
 from execution.store._reads.rechecks import UNCHANGED, find_recheck
 from tests.integration.plans.conftest import call, planning
-from tests.integration.wrapped.console import count_of, diff_of, operating
-from tests.operating.visitor import text
+from tests.server.console.visitor import text
+from tests.server.wrapping.console import count_of, diff_of, operating
 from tests.testbeds.tools_mcp import Upstream, tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]

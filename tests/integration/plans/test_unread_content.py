@@ -8,7 +8,7 @@ import unicodedata
 import pytest
 
 from tests.integration.plans.conftest import call, planning
-from tests.integration.wrapped.profiled import git, new_repository
+from tests.server.wrapping.profiled import git, new_repository
 from tests.testbeds.third_party.servers import installed, memory_server, older_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]

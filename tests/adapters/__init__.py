@@ -1,0 +1,1 @@
+"""A package, because the folder of the Kubernetes tests must be one."""

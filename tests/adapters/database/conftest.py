@@ -1,0 +1,99 @@
+"""A fresh database for each test. TEST_POSTGRESQL selects PostgreSQL's release.
+
+`pg` and `lite` are one database each, and `db` runs a test on both. `my` runs it on MySQL and MariaDB, and `any_db` on
+all four. The mark `on_all_databases` extends `db`, and the fixtures that use it, to all four.
+"""
+
+import functools
+from contextlib import ExitStack
+
+import pytest
+
+from tests.adapters.database import zones
+from tests.adapters.database.beds import MysqlBed, PostgresqlBed, SqliteBed
+from tests.conftest import unavailable
+from tests.testbeds import mysql_server
+
+MYSQL_PRODUCTS = [pytest.param(name, marks=pytest.mark.services) for name in ("mysql", "mariadb")]
+ALL_DATABASES = [pytest.param("pg", marks=pytest.mark.services), "lite", *MYSQL_PRODUCTS]
+on_all_databases = pytest.mark.parametrize("db", ALL_DATABASES, indirect=True)
+on_servers = pytest.mark.parametrize("db", [each for each in ALL_DATABASES if each != "lite"], indirect=True)
+
+
+@pytest.fixture
+async def pg(postgres):
+    bed = PostgresqlBed(postgres)
+    yield bed
+    await bed.aclose()
+    bed.drop()
+
+
+@pytest.fixture
+async def lite(tmp_path):
+    bed = SqliteBed(tmp_path)
+    yield bed
+    await bed.aclose()
+
+
+@pytest.fixture(params=ALL_DATABASES[:2])
+def db(request):
+    return _portable_bed(request)
+
+
+@pytest.fixture(params=ALL_DATABASES)
+def any_db(request):
+    return _portable_bed(request)
+
+
+def _portable_bed(request):
+    if request.param in ("pg", "lite"):
+        return request.getfixturevalue(request.param)
+    return request.getfixturevalue("new_mysql_bed")(request.param, is_portable=True)
+
+
+@pytest.fixture(scope="session")
+def mysql_servers():
+    """A function that returns this process's server for `mysql` or `mariadb`, and starts it on first use."""
+    with ExitStack() as cleanup:
+
+        @functools.cache
+        def server(product, start=mysql_server.shared_server):
+            if mysql_server.program(product) is None:
+                unavailable(f"not installed: {product}; run `make services` once (root)")
+            return cleanup.enter_context(start(product))
+
+        yield server
+
+
+@pytest.fixture
+async def new_mysql_bed(mysql_servers):
+    beds = []
+
+    def create(product, *, start=None, **options):
+        server = mysql_servers(product, start) if start else mysql_servers(product)
+        beds.append(MysqlBed(server, **options))
+        return beds[-1]
+
+    yield create
+    for bed in beds:
+        await bed.aclose()
+        bed.drop()
+
+
+@pytest.fixture
+def zoned(request):
+    """A database with summer time in its `zone`. The marks in `zones` choose the databases."""
+    product, zone = request.param
+    if product != "pg":
+        bed = request.getfixturevalue("new_mysql_bed")(product, start=zones.mysql_server_with_zones)
+        bed.server.sql(f"SET GLOBAL time_zone = '{zone}'")
+    else:
+        bed = request.getfixturevalue("pg")
+        bed.sql(f"ALTER DATABASE {bed.name} SET timezone = '{zone}'")
+    bed.zone = zones.SYSTEM if zone == "SYSTEM" else zones.NAMED
+    return bed
+
+
+@pytest.fixture(params=MYSQL_PRODUCTS)
+def my(request, new_mysql_bed):
+    return new_mysql_bed(request.param)

@@ -1,0 +1,85 @@
+"""The list of all changes says what it has cut, and its download keeps nulls, numbers and text apart."""
+
+import csv
+import io
+import random
+
+import pytest
+
+from execution.core._calls.all_changes import pack, unpack
+from execution.core._calls.check_fields import ALL_CHANGES_FIELD
+from remit import Change, ChangeAction
+from server._approvals.all_changes import as_csv, cut_values_note
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.wrapping import change
+from tests.adapters.database.writing import Writer, numbers
+from tests.server.console.visitor import text
+from tests.server.people.conftest import rename, running_team
+
+
+def stored(changes):
+    return unpack([{ALL_CHANGES_FIELD: pack(changes, str)}])
+
+
+def created(**fields):
+    return Change(kind="row", name="note 1", action=ChangeAction.CREATE, after=fields)
+
+
+def downloaded(changes):
+    rows = csv.DictReader(io.StringIO(as_csv(stored(changes)).decode("utf-8-sig")))
+    return {row["field"]: row["after"] for row in rows}
+
+
+@pytest.mark.parametrize(
+    ("value", "cell"),
+    [
+        *[(None, "NULL"), ("null", "'null"), ("NULL", "'NULL"), ("'NULL", "''NULL"), ("", "")],
+        *[(5, "5"), (-5, "-5"), (-0.5, "-0.5"), ("5", "'5"), (True, "true"), ("true", "'true")],
+        *[("=1+1", "'=1+1"), ("-1+A1", "'-1+A1"), ("a;=A1", "a;'=A1"), (float("-inf"), "'-Infinity")],
+        (["=A1"], '["=A1"]'),
+    ],
+)
+def test_each_value_has_its_own_cell_and_none_is_a_formula(value, cell):
+    assert downloaded([created(value=value)]) == {"value": cell}
+
+
+@on_all_databases
+async def test_a_decimal_is_a_number_in_the_download_and_text_of_digits_is_not(db):
+    writer = Writer(db, "CREATE TABLE fee (id integer PRIMARY KEY, amount decimal(8, 2), code text, note text)")
+    proposed = await writer.propose("INSERT INTO fee VALUES (1, -7.50, '-7.50', NULL)")
+    amount = "-7.5" if db.is_sqlite else "-7.50"
+    cells = downloaded(proposed.preview.changes.all_changes)
+    assert cells == {"id": "1", "amount": amount, "code": "'-7.50", "note": "NULL"}
+
+
+def test_cut_values_are_counted_at_the_length_that_made_the_list_fit():
+    assert cut_values_note(stored([created(whole="x" * 1000, other="Loading…")])) == ""
+    assert cut_values_note(stored([created(long="x" * 1001)])) == "1 value is cut after 1,000 characters."
+    noise = random.Random(1)
+    many = [created(body=noise.randbytes(500).hex(), short="a…") for _ in range(2500)]
+    assert cut_values_note(stored(many)) == "2,500 values are cut after 100 characters."
+
+
+async def test_a_search_and_the_terminal_say_how_many_values_are_cut(tmp_path):
+    async with running_team(tmp_path) as team:
+        agent = await team.agent("writer")
+        name = f"CASE WHEN i <= 3 THEN '{'x' * 1000}needle' ELSE 'short' END"
+        insert = change(f"{numbers(60)} INSERT INTO customer SELECT i + 10, {name} FROM n", rows=60)
+        command_id = (await agent.propose("shop_sql", insert))["command_id"]
+        page = text(await (await team.console("olivia")).get(f"/commands/{command_id}/changes?q=needle"))
+        assert "0 of 60 changes" in page
+        assert "3 values are cut after 1,000 characters. The search" in page
+        terminal = await team.run("approve", command_id, "--show", "--full", as_json=False)
+        assert "3 values are cut" in terminal.stdout
+
+
+async def test_the_overlap_warning_compares_with_every_earlier_proposal(tmp_path):
+    async with running_team(tmp_path) as team:
+        agent = await team.agent("writer", open_max=30)
+        for number in range(20):
+            await agent.propose("shop_sql", rename(f"other {number}", row=2))
+        first = await agent.propose("shop_sql", rename("first"))
+        second = await agent.propose("shop_sql", rename("second"))
+        ann = await team.console("ann")
+        assert "overtakes" not in text(await ann.get(f"/approvals/{first['command_id']}"))
+        assert "still waits: Rename to first" in text(await ann.get(f"/approvals/{second['command_id']}"))

@@ -1,0 +1,133 @@
+"""An undo follows renamed columns, and names the dropped ones that it cannot bring back."""
+
+import pytest
+
+from adapters._database.undo import saved_rows
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.test_write_statements import trigger
+from tests.adapters.database.writing import Writer, hiding
+
+pytestmark = on_all_databases
+PEOPLE = """
+CREATE TABLE person (id integer PRIMARY KEY, name text, city text, note text);
+INSERT INTO person VALUES (1, 'Ann', 'Oslo', 'first'), (2, 'Bob', 'Rome', 'second'), (3, 'Cy', 'Bern', 'third'),
+  (4, 'Di', 'Graz', 'fourth');
+"""
+DELETE = "DELETE FROM person WHERE id = 1"
+UPDATE = "UPDATE person SET name = 'Robert', city = 'Lisbon' WHERE id = 2"
+INSERT = "INSERT INTO person VALUES (5, 'Ed', 'Linz', 'fifth')"
+
+
+@pytest.fixture
+def without_layouts(monkeypatch):
+    """Save rows as releases up to 0.5.0 did."""
+    save = saved_rows.save
+
+    async def released_save(*arguments):
+        return {name: value for name, value in (await save(*arguments)).items() if name != "layouts"}
+
+    monkeypatch.setattr(saved_rows, "save", released_save)
+
+
+def alter(db, *actions):
+    db.sql("; ".join(f"ALTER TABLE person {action}" for action in actions))
+
+
+def people(db, columns):
+    return db.sql(f"SELECT {columns} FROM person WHERE id IN (1, 2, 5) ORDER BY id")
+
+
+async def test_renamed_columns_and_keys_are_followed(db):
+    writer = Writer(db, PEOPLE)
+    written = [await writer.run(sql) for sql in (DELETE, UPDATE, INSERT)]
+    alter(db, "RENAME COLUMN city TO town", "RENAME COLUMN note TO memo", "RENAME COLUMN id TO pk", "ADD note text")
+    db.connect()
+    undos = [await each.undo() for each in written]
+    assert db.sql("SELECT pk, name, town, memo, note FROM person WHERE pk IN (1, 2, 5) ORDER BY pk") == [
+        (1, "Ann", "Oslo", "first", None),
+        (2, "Bob", "Rome", "second", None),
+    ]
+    assert "person.city was renamed to town after the command." in undos[0].preview.changes.notes
+    assert [(each.preview.warning, each.result.notice) for each in undos] == [("", "")] * 3
+
+
+@pytest.mark.parametrize("is_added_again", [False, True])
+async def test_a_dropped_column_is_named_and_the_rest_is_restored(db, is_added_again):
+    writer = Writer(db, PEOPLE)
+    only_city = await writer.run("UPDATE person SET city = 'Wien' WHERE id = 3")
+    deleted, updated, inserted = [await writer.run(sql) for sql in (DELETE, UPDATE, INSERT)]
+    alter(db, "DROP COLUMN city", *["ADD city text"] * is_added_again)
+    for written in (deleted, updated):
+        undo = await written.undo()
+        assert "person.city" in undo.preview.warning
+        assert "person.city" in undo.result.notice
+    assert (await inserted.undo()).preview.warning == ""
+    assert people(db, "name, note") == [("Ann", "first"), ("Bob", "second")]
+    assert not is_added_again or people(db, "city") == [(None,), (None,)]
+    refusal = await writer.refused(only_city.undo())
+    assert (refusal.code, "person.city" in refusal.message) == ("changed_since", True)
+
+
+async def test_a_new_column_in_the_place_of_a_dropped_one_does_not_get_its_values(db):
+    writer = Writer(db, PEOPLE)
+    deleted = await writer.run(DELETE)
+    alter(db, "DROP COLUMN note", "ADD phone text")
+    assert "person.note" in (await deleted.undo()).preview.warning
+    assert people(db, "name, phone") == [("Ann", None), ("Bob", None)]
+
+
+async def test_a_last_column_that_was_added_again_is_pointed_out(db):
+    writer = Writer(db, PEOPLE)
+    deleted = await writer.run(DELETE)
+    alter(db, "DROP COLUMN note", "ADD note text")
+    warning = (await deleted.undo()).preview.warning
+    assert "person.note" in warning
+    assert ("may have been" in warning, people(db, "note")[0]) == (
+        (False, (None,)) if db.is_postgresql else (True, ("first",))
+    )
+
+
+async def test_a_guess_is_called_one_and_never_exposes_a_left_out_column(db):
+    writer = Writer(db, PEOPLE, **hiding(db, "person.note"))
+    deleted = await writer.run(("DELETE FROM person", 4))
+    alter(db, "RENAME COLUMN name TO login", "DROP COLUMN note", "ADD bio text")
+    db.connect()
+    undo = await deleted.undo()
+    assert ("assumes that person.name was renamed to login" in undo.preview.warning) != db.is_postgresql
+    assert people(db, "login, bio") == [("Ann", None), ("Bob", None)]
+
+
+async def test_a_migration_after_the_approval_or_a_required_column_stops_the_undo(db):
+    writer = Writer(db, PEOPLE)
+    deleted = await writer.run(("DELETE FROM person", 4))
+    undo = await deleted.propose_undo()
+    alter(db, "DROP COLUMN city")
+    assert (await writer.refused(undo.apply())).code == "changed_since"
+    alter(db, "ADD age integer NOT NULL")
+    refusal = await writer.refused(deleted.propose_undo())
+    assert (refusal.code, "person.age" in refusal.message) == ("changed_since", True)
+
+
+async def test_rows_that_a_trigger_attached_are_recognized_after_a_rename(db):
+    attach = "INSERT INTO profile (id, person) VALUES (NEW.id, NEW.id)"
+    writer = Writer(
+        db,
+        f"""{PEOPLE} CREATE TABLE profile (id integer PRIMARY KEY, person integer REFERENCES person ON DELETE CASCADE,
+          theme text DEFAULT 'dark');
+        {trigger(db, "joined", "AFTER INSERT", "person", attach)}""",
+    )
+    inserted = await writer.run(INSERT)
+    db.sql("ALTER TABLE profile RENAME COLUMN theme TO skin")
+    await inserted.undo()
+    assert db.sql("SELECT count(*) FROM profile") == [(0,)]
+
+
+@pytest.mark.usefixtures("without_layouts")
+async def test_rows_of_earlier_releases_follow_a_rename_with_a_warning(db):
+    writer = Writer(db, PEOPLE)
+    written = [await writer.run(sql) for sql in (DELETE, UPDATE, INSERT)]
+    alter(db, "RENAME COLUMN city TO town", "DROP COLUMN note", "ADD phone text")
+    deletion, update, _ = [await each.undo() for each in written]
+    assert people(db, "name, town, phone") == [("Ann", "Oslo", None), ("Bob", "Rome", None)]
+    assert all("assumes that person.city was renamed to town" in each.preview.warning for each in (deletion, update))
+    assert "person.note" in deletion.result.notice

@@ -1,0 +1,68 @@
+"""Runs the README's commands as printed, on a terminal and in one home. It is here because it needs the cluster.
+
+Only the examples' hosts are replaced, and `npx`. The demos and `remit init` are run by tests in tests/e2e.
+"""
+
+import contextlib
+import json
+import os
+import re
+import sqlite3
+
+from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
+from tests.adapters.database.conftest import mysql_servers
+from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
+from tests.e2e.terminal import Terminal
+from tests.e2e.test_tutorials import LOGIN_LINK, claude_desktop, printed
+from tests.repo.test_commands import blocks
+from tests.repo.tree import text
+from tests.testbeds.third_party.servers import installed
+
+__all__ = ["mysql_servers"]
+
+CRM = {
+    "openapi": "3.0.3",
+    "info": {"title": "CRM", "version": "1"},
+    "servers": [{"url": "http://127.0.0.1:9"}],
+    "paths": {"/contacts": {"get": {"operationId": "list_contacts", "responses": {"200": {"description": "OK"}}}}},
+}
+
+
+async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
+    (wrap_postgresql, up), demos = (block.splitlines() for _, block in blocks("README.md"))
+    wrap_mysql, *wraps, init = re.findall(r"(?m)^\|[^|]*\| `(remit [^`]+)` \|", text("README.md"))
+    assert [line.split()[:3] for line in demos] == [["remit", "demo", "database"], ["remit", "demo", "plan"]]
+    assert init == printed("getting-started.md")[0][0]
+
+    cluster.admin.post("/api/v1/namespaces", json={"metadata": {"name": "shop"}})
+    save_kubeconfig(cluster, {"token": cluster.limited_token("shop")}, "shop")
+    (folder := tmp_path / "laptop").joinpath("notes").mkdir(parents=True)
+    (folder / "crm.json").write_text(json.dumps(CRM))
+    with contextlib.closing(sqlite3.connect(folder / "app.db")) as app:
+        app.execute("CREATE TABLE note (id INTEGER PRIMARY KEY)")
+    memory = {"command": str(installed("mcp-servers", "mcp-server-memory"))}
+    (client_file := folder / ".config/Claude/claude_desktop_config.json").parent.mkdir(parents=True)
+    client_file.write_text(json.dumps({"mcpServers": {"memory": memory}}))
+
+    with contextlib.ExitStack() as cleanup:
+        database = PostgresqlBed(postgres)
+        cleanup.callback(database.drop)
+        database.sql("CREATE TABLE customer (id integer PRIMARY KEY)")
+        store = MysqlBed(mysql_servers("mysql"))
+        cleanup.callback(store.drop)
+        store.sql("CREATE TABLE product (id integer PRIMARY KEY)")
+        terminal = Terminal(folder, cleanup)
+        terminal.variables["KUBECONFIG"] = os.environ["KUBECONFIG"]
+        terminal.provide("npx", f'shift 2 && exec {installed("mcp-servers", "mcp-server-filesystem")} "$@"')
+        url = f"{database.url}&user={database.owner}"
+        terminal.run(wrap_postgresql.replace("postgresql://owner@db.example.org/shop", url), ["anna", OWNER_PASSWORD])
+        url = store.url.replace("://", f"://{store.owner}@")
+        terminal.run(wrap_mysql.replace("mysql://owner@db.example.org/store", url), [OWNER_PASSWORD])
+        for line in wraps:
+            terminal.run(line)
+        running = terminal.start(up, LOGIN_LINK)
+        async with claude_desktop(terminal) as client:
+            names = {tool.name for tool in (await client.list_tools()).tools}
+        running.stop()
+    writes = ("shop_sql", "store_sql", "app_sql", "prod_apply", "memory_create_entities", "files_write_file")
+    assert {"query_crm_list_contacts", *(f"propose_{name}" for name in writes)} <= names

@@ -1,0 +1,64 @@
+"""Reads stay within the allowed namespaces, and say when they are cut."""
+
+import pytest
+
+from adapters._kubernetes.connection.client import Response
+from execution.api.model import Rejected
+from tests.adapters.kubernetes.shop import config_map, deployment, direct, manifest
+
+
+async def test_a_list_is_filtered_and_paged(tools, shop):
+    for name in "abc":
+        shop.create(manifest("ConfigMap", name, metadata={"labels": {"tier": name}}))
+    first = await tools.read("get", kind="cm", selector="tier!=b", limit=1)
+    second = await tools.read("get", kind="cm", selector="tier!=b", page=first["next_page"])
+    assert [(page["items"][0]["name"], page["is_complete"]) for page in (first, second)] == [("a", False), ("c", True)]
+    assert (await tools.read("get", kind="events", field_selector="involvedObject.name=x"))["items"] == []
+
+
+async def test_a_workload_comes_with_its_rollout_state(tools, shop):
+    shop.create(deployment(replicas=1))
+    shop.wait_for_pods(1)
+    read = await tools.read("get", kind="deploy", name="web")
+    assert "managedFields" not in read["object"]["metadata"]
+    assert "has not finished" in read["rollout"]
+    [pod] = (await tools.read("get", kind="po"))["items"]
+    assert pod["status"] == "Pending"
+    assert (await tools.read("logs", name=pod["name"]))["log"] == ""
+
+
+async def test_a_cut_object_says_so_and_cannot_be_written_back(tools, shop):
+    shop.create(config_map(a="x" * 100_000))
+    read = await tools.read("get", kind="cm", name="settings")
+    assert "cut" in read["note"]
+    with pytest.raises(Rejected) as refused:
+        await tools.preview("apply", manifest=read["object"])
+    assert refused.value.code == "cut_text"
+
+
+async def test_reads_keep_to_the_allowed_namespaces(cluster, namespace):
+    async with direct(cluster.settings(namespace, cluster_wide=True)) as tools:
+        assert [row["name"] for row in (await tools.read("get", kind="ns", limit=500))["items"]] == [namespace]
+        for tool, arguments in [
+            ("get", {"kind": "cm", "namespace": "default"}),
+            ("get", {"kind": "cm", "namespace": "*"}),
+            ("get", {"kind": "ns", "name": "default"}),
+            ("logs", {"name": "a", "namespace": "default"}),
+        ]:
+            with pytest.raises(Rejected) as refused:
+                await tools.read(tool, **arguments)
+            assert refused.value.code == "namespace_not_allowed"
+
+
+@pytest.mark.parametrize(
+    ("body", "end", "is_complete"),
+    [(b"a\n\xff\n", "a\n\ufffd\n", True), (b"a\nb\nc\n", "b\nc\n", False), (b"x" * 99_000 + b"y\n", "xy\n", False)],
+    ids=["short", "many lines", "long line"],
+)
+async def test_a_log_keeps_its_end(tools, body, end, is_complete):
+    async def respond(*arguments, **options):  # the test cluster has no node that could serve a log
+        return Response(status=200, body=body)
+
+    tools.client.http.request = respond
+    read = await tools.read("logs", name="web", lines=2)
+    assert (read["log"].endswith(end), len(read["log"]) < 50_000, read["is_complete"]) == (True, True, is_complete)

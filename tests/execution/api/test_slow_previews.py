@@ -1,0 +1,84 @@
+"""A connector's preview that is too slow is refused, and an outage is waited out."""
+
+import asyncio
+
+import pytest
+
+from execution.api import _slow_previews
+from execution.settings import EngineSettings
+from tests.connectors import call, connected
+from tests.execution.api.test_connectors import counters, desk, values
+
+__all__ = ["counters", "desk"]
+TOO_LARGE = "too_large_to_preview"
+
+
+@pytest.fixture
+def short_limit(monkeypatch, counters):
+    monkeypatch.setattr(_slow_previews, "PREVIEW_S_MAX", 1.0)
+    yield
+    for fault in (*counters.folder.glob("slow-*"), *counters.folder.glob("frozen")):
+        fault.unlink()
+
+
+async def reports(agent, status, code):
+    query = {"command_id": status["command_id"], "detail": "detailed"}
+    for _ in range(1200):
+        if code in str(found := await agent.send("query_command_status", query)):
+            return found
+        await asyncio.sleep(0.05)
+    pytest.fail(f"the status does not report {code}: {found}")
+
+
+async def start(agent, **given):
+    return await agent.send("propose_count_set", {"arguments": values(**given), "wait_seconds": 0})
+
+
+def test_the_limit_of_a_preview_comes_before_the_deadline_that_counts_as_an_outage():
+    assert EngineSettings().observe_deadline_s > _slow_previews.PREVIEW_S_MAX
+
+
+async def test_a_slow_preview_is_refused_alone_and_in_a_plan(desk, counters, short_limit):
+    counters.fault("slow-big")
+    async with connected(desk) as agent:
+        alone = await agent.propose("count_set", values(big=1))
+        assert (alone["error_code"], alone["next_action"]) == (TOO_LARGE, "fix_input")
+        assert "too large" in alone["say_to_user"]
+        plan = await agent.plan(call("count_set", **values(a=1)), call("count_set", **values(big=2)))
+        assert (plan["error_code"], plan["calls"]) == (TOO_LARGE, {"NOT_RUN": "1", "FAILED": "2"})
+    assert counters.writes() == 0
+
+
+async def test_a_system_that_does_not_respond_is_retried(desk, counters, short_limit):
+    counters.fault("frozen")
+    async with connected(desk) as agent:
+        waiting = await reports(agent, await start(agent, a=1), "check_deadline")
+        (counters.folder / "frozen").unlink()
+        assert (await agent.approve(await agent.settled(waiting)))["state"] == "SUCCESS"
+
+
+async def test_a_preview_that_is_slow_after_the_approval_is_tried_again_but_not_for_ever(desk, counters, short_limit):
+    async with connected(desk) as agent:
+        lasting, passing = [await agent.propose("count_set", values(**{name: 1})) for name in ("big", "busy")]
+        for name, status in (("big", lasting), ("busy", passing)):
+            counters.fault(f"slow-{name}")
+            await desk.approve(status)
+        await reports(agent, passing, TOO_LARGE)
+        (counters.folder / "slow-busy").unlink()
+        assert (await agent.ended(passing))["state"] == "SUCCESS"
+        assert (await agent.ended(lasting))["error_code"] == TOO_LARGE
+    assert counters.values() == {"busy": 1}
+
+
+async def test_a_call_goes_ahead_of_one_that_cannot_be_previewed_and_no_rule_approves_that_one(desk, counters):
+    rule = await desk.asks(
+        "rule", "add", "any", "--system", "count.set", "--count", "9", "--any", "name", "--any", "value"
+    )
+    assert rule.code == 0, rule.stdout
+    counters.fault("locked-a")
+    async with connected(desk, "--allow-rules") as agent:
+        stalled = await start(agent, a=1)
+        assert (await agent.propose("count_set", values(b=1)))["state"] == "SUCCESS"
+        (counters.folder / "locked-a").unlink()
+        assert "ran first" in (await agent.settled(stalled))["approval"]["why_manual"]
+    assert counters.values() == {"b": 1}
