@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
     from execution.api._compare import compare
     from execution.api._connector import Call, Connector, Done, Fact, Incomplete, Preview, Read, Undo, Write
-    from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
+    from execution.api._credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
+    from execution.api._secrecy import Judgment, Secrecy, judge_values
     from execution.api.model import (
         Check,
         Compensation,
@@ -92,6 +93,7 @@ __all__ = [
     "InProgress",
     "Incomplete",
     "Intent",
+    "Judgment",
     "Landed",
     "Lost",
     "NetworkSettings",
@@ -111,6 +113,7 @@ __all__ = [
     "Result",
     "RetryPolicy",
     "Saga",
+    "Secrecy",
     "Secret",
     "Startup",
     "Step",
@@ -121,6 +124,8 @@ __all__ = [
     "Unsent",
     "Write",
     "compare",
+    "find_secrets",
+    "judge_values",
     "mask_credentials",
     "parse_object",
     "read_text",
@@ -136,6 +141,7 @@ _MODULES = (
     "execution.core._calls.changes",
     "execution.core._plans.readiness",
     "execution.api._credentials",
+    "execution.api._secrecy",
     "_remit.files",
     "adapters.transport.responses",
     "adapters.transport.network",

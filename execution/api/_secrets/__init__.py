@@ -1,0 +1,1 @@
+"""Recognizes secrets by their name, their format and their randomness."""
