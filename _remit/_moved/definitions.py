@@ -1193,6 +1193,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "server._access.key_rotation": {"Rotated": "RotationResult"},
     "server._access.signing": {
+        "OPERATOR": "PERSON",
         "Acting": "ActingOperator",
         "ActingOperator.signs": "sign_and_record",
         "as_document": "act_json",

@@ -76,7 +76,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.withdrawal.saga:WITHDRAW",
         "execution.sagas.withdrawal.saga:withdrawal_proposal",
     ),
-    "server._rules.rules": ("execution.policy.approval_rules:ADD", "server._rules.fields:check_fields"),
+    "server._rules.rules": (
+        "execution.core._principals:PERSON as OPERATOR",
+        "execution.policy.approval_rules:ADD",
+        "server._rules.fields:check_fields",
+    ),
     "server.agent_api.callers": (
         "capabilities.token:Capability",
         "capabilities.token:TokenVerifier",
@@ -115,6 +119,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console._approvals.pending": (
+        "execution.core._principals:PERSON as OPERATOR",
         "execution.policy.approvers:is_proposer",
         "server._permissions.operators:known_operators",
         "collections.abc:Mapping",
@@ -131,7 +136,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing._content.content:inert_preview_html",
         "execution.sagas.publishing._content.images:image_type",
     ),
+    "server.console.consent": ("execution.core._principals:PERSON as OPERATOR",),
     "server.console.pages": (
+        "execution.core._principals:PERSON as OPERATOR",
         "execution.store._commands.registry:PageCursor",
         "execution.store._fleet.workers:",
         "execution.views.review_case:VerdictOption",
@@ -142,6 +149,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.console._approvals.pending:load_pending_work",
         "server.jobs.outages:current_outages",
     ),
+    "server.console.signing": ("execution.core._principals:PERSON as OPERATOR",),
     "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
     "server.intents.declared.expressions": ("jmespath.functions:Functions",),
     "server.intents.declared.history": ("hashlib:",),

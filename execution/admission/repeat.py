@@ -13,7 +13,7 @@ from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
 from execution.core._calls.attachments import full_params
 from execution.core._person import agent_with_person, person_of
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.proposal import Proposal, Proposer
 

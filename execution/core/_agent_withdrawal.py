@@ -6,7 +6,7 @@ from itertools import dropwhile
 from typing import Final
 
 from execution.core._plans.groups import is_group, link_of, may_have_lost_calls, progress_of
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState, AttemptSettlement, Phase
 

@@ -6,6 +6,7 @@ from typing import Final
 
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group, listed_calls
+from execution.core._principals import PERSON
 from execution.core.command import Command, parse_params
 
 PERSON_PARAMETER: Final = "person"
@@ -19,8 +20,7 @@ def person_of(root: Command) -> str:
 
 def requester_of(root: Command) -> str:
     """Return the person who asked for the command themselves, such as an undo, or "" if an agent proposed it."""
-    kind, _, name = root.capability_id.partition(":")
-    return name if kind == "operator" else ""
+    return root.capability_id.removeprefix(PERSON) if root.capability_id.startswith(PERSON) else ""
 
 
 def undo_requester_of(root: Command) -> str:

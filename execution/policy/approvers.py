@@ -27,6 +27,7 @@ from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_valid_sign
 from execution.core._decisions.apply import gate_of, step_of
 from execution.core._person import responsible_person, undo_requester_of
 from execution.core._plans.groups import is_group, listed_calls
+from execution.core._principals import PERSON
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import FactType, canonical
@@ -229,7 +230,7 @@ def is_forbidden_self_approval(root: Command, name: str, approvers: Approvers) -
     approver = approvers.get(name)
     if approver is None or approver.self_approval is None or not responsible_person(root):
         return False
-    owner = f"operator:{responsible_person(root)}"
+    owner = PERSON + responsible_person(root)
     is_owner = owner in approvers and len(distinct_approvers((owner, name), approvers)) == 1
     return is_owner and not _systems_of(root).issubset(approver.self_approval)
 

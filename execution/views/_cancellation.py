@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.core.events import FactType
 from execution.policy.restrictions import ITSELF

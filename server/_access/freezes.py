@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from execution.core._principals import PERSON
 from execution.policy.fence import command_scopes
 from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store._access import authority
@@ -54,7 +55,7 @@ def lift_command(scope: str) -> str:
 
 def describe_origin(found: Restriction) -> str:
     """Describe when a restriction was set, by whom and why."""
-    return f"since {format_timestamp(found.since_ms)}, by {found.by.removeprefix('operator:')}: {found.reason}"
+    return f"since {format_timestamp(found.since_ms)}, by {found.by.removeprefix(PERSON)}: {found.reason}"
 
 
 def describe_freeze(found: Restriction) -> str:

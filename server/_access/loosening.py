@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from execution.core._principals import PERSON
 from execution.policy.approval_rules import ApprovalRule
 from execution.store._approvals import loosening_log
 from execution.store._approvals.loosening_log import Loosening
@@ -22,7 +23,7 @@ def record_rule(conn: Connection, rule: ApprovalRule) -> None:
     signed_with = "a passkey" if act.signature.startswith("passkey.") else "the key file"
     agents = ", ".join(agent.removeprefix("agent:") for agent in terms.agents) or "any agent"
     text = (
-        f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix("operator:")}. It approves '
+        f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix(PERSON)}. It approves '
         f"{act.subject} for {agents} until {format_timestamp(terms.until_ms)}."
     )
     advice = f"To end it, run `remit rule revoke {terms.name}`."
@@ -38,7 +39,7 @@ async def record_token(at: Installation, agent: str, decision_id: str, by: str) 
         decision_id=decision_id,
         at_ms=now_ms,
         text=(
-            f"The agent {agent.removeprefix('agent:')} got a token from {by.removeprefix('operator:')} under which "
+            f"The agent {agent.removeprefix('agent:')} got a token from {by.removeprefix(PERSON)} under which "
             "rules can approve its proposals (--allow-rules)."
         ),
         advice=f"To end that, run `remit decision close {decision_id}`.",

@@ -12,6 +12,7 @@ from typing import Final
 from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
 from execution.core._plans.groups import CALLS_MAX
+from execution.core._principals import PERSON
 from execution.policy.approvers import Approver
 from execution.ports._reads import UNPUBLISHED_SCOPE
 from server._access.connectors import consent_of
@@ -50,7 +51,7 @@ def check_agent_name(settings: Settings, signer: str, agent: str) -> None:
 
 def own_grants(settings: Settings, person: str) -> list[tuple[str, str]]:
     """Return the intents and places that the person can give their own agents."""
-    roles, signer = settings.operator[person].roles, known_operators(settings).get(f"operator:{person}")
+    roles, signer = settings.operator[person].roles, known_operators(settings).get(PERSON + person)
     grants = [(intent, place) for intent, places in settings.grants().items() for place in places]
     if OperatorRole.ISSUE in roles:
         return grants
@@ -70,7 +71,7 @@ def is_within_use_role(decision: DecisionRecord, signer: Approver, signed_at_ms:
     places = [(str(each.intent), name.split("/")[1]) for each in decision.permissions for name in each.resources]
     return (
         is_personal(decision)
-        and f"operator:{_person_in(decision.agent.removeprefix(AGENT_PREFIX))}" == decision.who
+        and PERSON + _person_in(decision.agent.removeprefix(AGENT_PREFIX)) == decision.who
         and decision.queries == (QueryScope(agent=decision.agent),)
         and all(signer.covers_use(intent, place) for intent, place in places)
         and all(tuple(read.split("/")[:2]) in places for read in decision.reads)

@@ -16,6 +16,7 @@ from typing import Any, Final
 from capabilities.errors import CapabilityError
 from capabilities.keys import OperatorKey
 from execution.admin.operations import REASON_CHARS_MAX
+from execution.core._principals import PERSON
 from execution.core.events import canonical
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
@@ -40,8 +41,6 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 
-OPERATOR: Final = "operator:"
-"""Prefix of operator names in the journal."""
 _ORDERED: Final = IMPOSING | ENDING
 _NOT_THEIRS: Final = "Use the private key that matches your [operator.NAME] section in remit.toml."
 
@@ -84,7 +83,7 @@ async def unsigned_act(
         await _check_limits(at, name, subject)
     if verb in OF_ONE_COMMAND:
         subject = (await saga_of(at, subject)).root.command_id
-    by, at_ms = OPERATOR + name, max(at.clock.now_ms(), await next_act_time_ms(at, verb, subject))
+    by, at_ms = PERSON + name, max(at.clock.now_ms(), await next_act_time_ms(at, verb, subject))
     if verb is OperatorVerb.REVIEW_RULE:
         question = await find_review(at, subject)
         return signed_acts.ruling_act(
@@ -161,7 +160,7 @@ class ActingOperator:
     @property
     def by(self) -> str:
         """The operator's name in the journal."""
-        return OPERATOR + self.key.name
+        return PERSON + self.key.name
 
     async def signed(self, subject: str, /, **what: Any) -> OperatorAct:
         """Build and sign an action."""

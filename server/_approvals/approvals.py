@@ -17,6 +17,7 @@ from execution.core._calls.attachments import full_subject
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._plans.groups import is_group
+from execution.core._principals import PERSON
 from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState
 from execution.policy.approvers import approval_statement
@@ -160,7 +161,7 @@ async def _recent_calls(at: Installation, saga: SagaState, cache: _RecentCalls) 
 
 def statement_to_sign(shown: RequestScreen, name: str) -> bytes:
     """Return the bytes that an operator signs to approve."""
-    return approval_statement(shown.approval, f"operator:{name}")
+    return approval_statement(shown.approval, PERSON + name)
 
 
 def sign_with_local_key(shown: RequestScreen, key: OperatorKey) -> str:
@@ -183,7 +184,7 @@ async def approve(
             decided = await at.operations().approve(
                 shown.approval.root_id,
                 content_hash=content_hash,
-                operator=f"operator:{name}",
+                operator=PERSON + name,
                 signature=signature,
                 approvers=approvers_of(settings),
                 after=after,

@@ -10,6 +10,7 @@ from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._plans.projection import ADVISORY_FIELD
+from execution.core._principals import PERSON
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from execution.store._approvals import attention
@@ -112,5 +113,5 @@ def _why_asked_again(saga: SagaState) -> list[str]:
         return []
     why = "That approval has expired." if earlier.state is ApprovalState.EXPIRED else None
     why = why or _ASKED_AGAIN.get(earlier.reason or "")
-    names = " and ".join(name.removeprefix("operator:") for name in earlier.decided_by.split())
+    names = " and ".join(name.removeprefix(PERSON) for name in earlier.decided_by.split())
     return [f"This was approved before, by {names}. {why}"] if why else []

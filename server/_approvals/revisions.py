@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from execution.core._calls.attachments import full_subject
 from execution.core._calls.tools import wrapped_tool_name
+from execution.core._principals import PERSON
 from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
 from execution.store._commands import registry
@@ -40,7 +41,7 @@ class RevisionComparison:
     @property
     def heading(self) -> str:
         """Name what the proposal is compared with."""
-        name = (self.rejection.decided_by or "").removeprefix("operator:")
+        name = (self.rejection.decided_by or "").removeprefix(PERSON)
         earlier = "Changes since the version" if self.same_object else "Compared with a recent call"
         return f"{earlier} that {name} sent back"
 

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core._person import PERSON_PARAMETER, responsible_person
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.states import ApprovalState, RejectionReason
 from execution.store._approvals.log import decided_page
 from execution.store._commands import registry

@@ -11,7 +11,7 @@ from typing import Final
 from execution.core._calls.undo import undoes
 from execution.core._person import person_of
 from execution.core._plans.groups import link_of
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.proposal import CommandView
 from execution.store._access import authority

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from execution.core._principals import PERSON
 from execution.store._access import authority
 from execution.store._access import people as _people
 from execution.store.connection import Connection
@@ -60,7 +61,7 @@ async def list_people(at: Installation) -> list[Person]:
             duties=tuple(duty for role, duty in _DUTIES.items() if role in section.roles),
             logins=_logins(section),
             agents=tuple(sorted(agents.get(name, ()))),
-            rules=tuple(rule.terms.name for rule in rules if rule.act.by == f"operator:{name}"),
+            rules=tuple(rule.terms.name for rule in rules if rule.act.by == PERSON + name),
         )
 
     configured = sorted(at.config.settings.operator.items())

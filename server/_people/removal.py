@@ -17,7 +17,7 @@ from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
 from execution.core._person import person_of
 from execution.core._plans.groups import link_of
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.states import Phase

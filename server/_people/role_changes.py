@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.resources import AGENT_PREFIX
+from execution.core._principals import PERSON
 from execution.store._access import authority, refresh_tokens
 from execution.store._commands import acts
 from execution.store.connection import Connection
@@ -78,7 +79,7 @@ async def sign_out_excess_agents(at: Installation, name: str) -> list[str]:
     def sign_out(conn: Connection) -> list[str]:
         agents = set()
         for decision in authority.list_decisions(conn, at.tenant, _OPEN_DECISIONS_MAX, open_at_ms=now_ms):
-            if decision.opened_by != f"operator:{name}":
+            if decision.opened_by != PERSON + name:
                 continue
             act = acts.find(conn, decision.decision_id)
             if act and act.verb == OperatorVerb.DECISION_OPEN and not tokens.is_signed(decision, act, operators):

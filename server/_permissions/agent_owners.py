@@ -10,7 +10,7 @@ from typing import Final
 
 from capabilities.file_cache import file_stamp
 from capabilities.resources import AGENT_PREFIX
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.proposal import Proposer
 from execution.store._access import authority
 from execution.store._access import people as _people

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.policy.approvers import is_forbidden_self_approval, is_proposer
 from server._permissions.operators import approvers_for, approvers_of

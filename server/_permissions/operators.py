@@ -17,6 +17,7 @@ from typing import Any, Final
 from capabilities._passkeys import PREFIX
 from capabilities.file_cache import file_stamp
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
+from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.policy.approvers import Approver, Approvers, eligible_approvers
 from server.configuration.loader import (
@@ -44,7 +45,7 @@ def named_operator(settings: Settings, named: str | None) -> str:
     """Validate an operator name, defaulting to the only one with a key file. Raises CommandFailed."""
     known = sorted(settings.operator)
     with_key = [each for each in known if settings.operator[each].key]
-    name = (named or "").removeprefix("operator:") or (with_key[0] if len(with_key) == 1 else "")
+    name = (named or "").removeprefix(PERSON) or (with_key[0] if len(with_key) == 1 else "")
     if name not in known:
         fix = f"Use one of: {', '.join(known) or '(none is configured: add [operator.NAME])'}."
         said = f'Unknown operator "{name}".' if name else "Choose an operator with --operator."
@@ -123,14 +124,14 @@ def _check_key_approves(settings: Settings, name: str, signature: str = "") -> N
 
 def may_approve(settings: Settings, name: str, intent: str, site: str) -> bool:
     """Whether the operator's role and limits allow approving that intent, such as `publish`, on that site."""
-    approver = approvers_of(settings).get(f"operator:{name}")
+    approver = approvers_of(settings).get(PERSON + name)
     return approver is not None and approver.covers(intent, site)
 
 
 def approvers_for(settings: Settings, root: Command) -> tuple[str, ...]:
     """Return the names of the operators whose role and limits allow approving that command."""
     approvers = approvers_of(settings).items()
-    return tuple(name.removeprefix("operator:") for name, approver in approvers if approver.covers_command(root))
+    return tuple(name.removeprefix(PERSON) for name, approver in approvers if approver.covers_command(root))
 
 
 def approvers_within(settings: Settings, grants: Collection[str], places: Collection[str]) -> tuple[str, ...]:
@@ -140,9 +141,7 @@ def approvers_within(settings: Settings, grants: Collection[str], places: Collec
         named = approver.intents is None or any(each.partition(".")[0] in grants for each in approver.intents)
         return named and (approver.sites is None or any(each in places for each in approver.sites))
 
-    return tuple(
-        name.removeprefix("operator:") for name, each in approvers_of(settings).items() if overlaps_scope(each)
-    )
+    return tuple(name.removeprefix(PERSON) for name, each in approvers_of(settings).items() if overlaps_scope(each))
 
 
 def check_others_approve(
@@ -248,7 +247,7 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
         may = frozenset(verb.value for verb, role in ROLES.items() if role in section.roles)
         if OperatorRole.USE in section.roles:
             may |= {CONNECT_OWN_AGENT}
-        found[f"operator:{name}"] = Approver(
+        found[PERSON + name] = Approver(
             key=key,
             aliases=section.aliases,
             may=may,

@@ -12,6 +12,7 @@ from typing import Any, Final
 from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from execution.catalog import CatalogEntry
+from execution.core._principals import PERSON
 from execution.policy.approval_rules import (
     REASONS,
     ApprovalRule,
@@ -25,7 +26,7 @@ from execution.store._commands import acts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server._access.loosening import record_rule
-from server._access.signing import OPERATOR, ActingOperator
+from server._access.signing import ActingOperator
 from server._permissions.operators import approvers_of, may_approve
 from server._rules.facts import describe_limits, fact_warnings
 from server._rules.fields import _usage_error, currency_warnings
@@ -259,9 +260,7 @@ async def revocable_rule(at: Installation, operator: str, name: str) -> Approval
 def may_revoke(at: Installation, operator: str, rule: ApprovalRule) -> bool:
     """Whether the operator signed the rule, or may approve some of what it covers."""
     covered = ((name, place) for name, own in rule.terms.by_intent(rule.act.subject).items() for place in own.places)
-    return rule.act.by == OPERATOR + operator or any(
-        may_approve(at.config.settings, operator, *each) for each in covered
-    )
+    return rule.act.by == PERSON + operator or any(may_approve(at.config.settings, operator, *each) for each in covered)
 
 
 async def store_revocation(at: Installation, rule: ApprovalRule, act: acts.OperatorAct) -> RuleView:

@@ -13,13 +13,14 @@ from starlette.responses import Response
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
+from execution.core._principals import PERSON
 from execution.policy import signed_acts
 from execution.store._access import authority
 from execution.store._commands.acts import OperatorAct
 from server._access import tokens
 from server._access.access import RENEWS, AgentAccess, agents_access, renewal_decision
 from server._access.read_grants import describe_reads
-from server._access.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._access.signing import unsigned_act, verify_act, verify_and_record
 from server._permissions.operators import approvers_within, check_others_approve, operators_with_role
 from server.configuration.policy import lowest_risk_minimum
 from server.configuration.roles import ROLES, OperatorVerb
@@ -44,7 +45,7 @@ class AccessPages:
         """Build the unsigned decision and return the path of its confirmation page."""
         access = await _require_renewable_access(visit, form.get("subject", ""))
         days, uses = _integer_field(form, "days", 1, DAYS_MAX), _integer_field(form, "proposals", 1, PROPOSALS_MAX)
-        decision = renewal_decision(visit.at, access, by=OPERATOR + visit.operator, days=days, uses=uses)
+        decision = renewal_decision(visit.at, access, by=PERSON + visit.operator, days=days, uses=uses)
         what: dict[str, Any] = {"act_id": decision.decision_id, **tokens.signed_decision_fields(decision)}
         act = await unsigned_act(visit.at, visit.operator, OperatorVerb.DECISION_OPEN, access.agent, **what)
         _check_approvers(visit, decision)

@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from starlette.responses import Response
 
 from execution.core._plans.groups import is_group, listed_calls, progress_of
+from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.proposal import CommandView
 from execution.store._commands import registry
@@ -114,7 +115,7 @@ def _passes_filters(change: FoundChange, chosen: Mapping[str, str]) -> bool:
 
 
 def _principal(agent: str) -> str:
-    return f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent
+    return f"agent:{agent}" if agent and not agent.startswith(("agent:", PERSON)) else agent
 
 
 async def _matching_jobs(

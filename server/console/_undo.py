@@ -10,9 +10,9 @@ from execution.catalog import UndoOutlook
 from execution.core._calls.attachments import full_receipt, unsealed_plan
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
-from server._access.signing import OPERATOR
 from server._approvals.approvals import load_last_request
 from server._history.lookup import saga_of
 from server._permissions.operators import approvers_for
@@ -55,7 +55,7 @@ async def request_undo(visit: OperatorRequest, _: Mapping[str, str]) -> str:
     root = (await saga_of(visit.at, visit.request.path_params["command_id"])).root
     if not _may_undo(visit, root):
         raise CommandFailed("role_missing", "You cannot undo this command.", "Ask one of its approvers.", ExitCode.AUTH)
-    undo = await start_undo(visit.at, root.command_id, operator=OPERATOR + visit.operator)
+    undo = await start_undo(visit.at, root.command_id, operator=PERSON + visit.operator)
     for _poll in range(int(_PREVIEW_WAIT_S / _POLL_S)):
         saga = await saga_of(visit.at, undo.command_id)
         if saga.approvals or saga.root.is_terminal:

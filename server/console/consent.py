@@ -23,6 +23,7 @@ from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
 from capabilities.token import LIFETIME_S_MAX
+from execution.core._principals import PERSON
 from execution.core.events import canonical
 from execution.policy import signed_acts
 from execution.store._access import authority
@@ -31,7 +32,7 @@ from execution.store._commands.acts import OperatorAct
 from server._access import connectors, own_agents, tokens
 from server._access.connectors import Consent, ConsentRequest
 from server._access.read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
-from server._access.signing import OPERATOR, unsigned_act, verify_act, verify_and_record
+from server._access.signing import unsigned_act, verify_act, verify_and_record
 from server._permissions.operators import approvers_within, check_others_approve, check_role, known_operators
 from server.configuration.policy import risk_minimum_of
 from server.configuration.roles import OperatorRole, OperatorVerb
@@ -242,7 +243,7 @@ def _consent_decision(
     budget = TOKENS_PER_LIFETIME * days * 86_400 // (issuer.token_ttl_s if issuer else LIFETIME_S_MAX)
     scopes = read_scopes(no_reads=not form.keys() & {"reads", "read_drafts"}, drafts="read_drafts" in form)
     wanted = tokens.DecisionScope(agent=agent, intents=(), read_scopes=scopes, with_configured_reads=personal)
-    decision = tokens.build_decision(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
+    decision = tokens.build_decision(at, wanted, by=PERSON + visit.operator, tokens=budget, uses=uses, days=days)
     resources = json.loads(decision.resources)
     for intent, place in grants:
         _check_approvers(visit, agent, intent, place)
@@ -261,7 +262,7 @@ def _check_approvers(visit: OperatorRequest, agent: str, intent: str, place: str
     if (least := risk_minimum_of(settings, place, intent)).risk is RiskClass.HIGH:
         among = approvers_within(settings, (intent,), (place,))
         try:
-            check_others_approve(settings, (agent, OPERATOR + visit.operator), least.approvals, among=among)
+            check_others_approve(settings, (agent, PERSON + visit.operator), least.approvals, among=among)
         except CommandFailed as error:
             message = f'"{place}" is high-risk, so you cannot approve these proposals, and too few others can.'
             otherwise = "have another operator sign" if _is_issuer(visit) else "ask for more approvers"

@@ -17,6 +17,7 @@ from execution.admission.history import load_object_state
 from execution.core._calls.undo import undoes
 from execution.core._person import responsible_person
 from execution.core._plans.groups import link_of
+from execution.core._principals import PERSON
 from execution.core._reviews.orphan import BY_HAND, OPTIONS
 from execution.core.command import Command, Review, SagaState
 from execution.core.kinds import kind_of
@@ -30,7 +31,7 @@ from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
 from server._access.freezes import describe_scope, restrictions_blocking
-from server._access.signing import OPERATOR, act_json
+from server._access.signing import act_json
 from server._approvals import approvals
 from server._approvals.diff import GONE, edited_fields, read_text
 from server._approvals.live_article import live_article
@@ -115,7 +116,7 @@ async def _search_results(visit: OperatorRequest, *, latest_only: bool) -> dict[
         text=chosen["q"],
         state=chosen["state"],
         site=chosen["site"],
-        principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent,
+        principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", PERSON)) else agent,
         object_kind=chosen["kind"],
         object_id=chosen["article"],
         workflows=frozenset(workflows_named(at, key) if key else ()),
@@ -172,7 +173,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
             return render_page("base.html", visit)
         return RedirectResponse(f"/commands/{view.command_id}", 303)
     if isinstance(shown, approvals.CustomApprovalScreen) and shown.can_be_outdated():
-        await recheck_diff(visit.at, shown.saga.root, OPERATOR + visit.operator, wait=visit.active)
+        await recheck_diff(visit.at, shown.saga.root, PERSON + visit.operator, wait=visit.active)
         notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms))
         shown = replace(shown, notes=notes)
     shown = await without_hidden_commands(visit, shown)

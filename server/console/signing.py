@@ -17,13 +17,14 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
+from execution.core._principals import PERSON
 from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.store._commands.acts import OperatorAct
 from execution.views._cancellation import describe_cancellation
 from execution.views.review_case import load_review_case
 from server._access.freezes import describe_scope
-from server._access.signing import OPERATOR, next_act_time_ms, unsigned_act
+from server._access.signing import next_act_time_ms, unsigned_act
 from server._approvals import approvals
 from server._history.lookup import find_review, find_status
 from server._permissions.operators import named_operator
@@ -144,7 +145,7 @@ def _parse_action_field(visit: OperatorRequest, name: str, given: str) -> Any:
         case "because" if (given or RejectionReason.OTHER) in list(RejectionReason):
             return RejectionReason(given or RejectionReason.OTHER)
         case "owner":
-            return OPERATOR + named_operator(visit.at.config.settings, given)
+            return PERSON + named_operator(visit.at.config.settings, given)
         case "reason" if given:
             return given.replace("\r\n", "\n")
         case _:

@@ -19,6 +19,7 @@ from execution.core._calls.undo import undoes
 from execution.core._person import agent_with_person, person_of, requester_of
 from execution.core._plans.groups import is_group
 from execution.core._plans.readiness import FOLLOW_MS
+from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
@@ -215,7 +216,7 @@ def _describe_items(conn: Connection, group: PendingGroup) -> str:
     example = registry.find(conn, group.example) if group.example else None
     if example is None:
         return f"{group.count} object{plural} in {group.site}"
-    agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix("operator:")
+    agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix(PERSON)
     if group.count == 1 and person_of(example) and requester_of(example):  # a larger group can have several
         agent = f"{agent}, requested by {requester_of(example)}"
     if is_group(example):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from execution.core._principals import PERSON
 from execution.store._access import authority
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -20,7 +21,7 @@ async def check_not_overdue(at: Installation, decision_id: str) -> None:
     from server.configuration._sso.memberships import Standing, read_memberships, standing_of
 
     decision = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))
-    name = decision.opened_by.removeprefix("operator:") if decision else ""
+    name = decision.opened_by.removeprefix(PERSON) if decision else ""
     if name not in settings.operator or not settings.operator[name].is_locked_out:
         return
     try:

@@ -15,6 +15,7 @@ from execution.core._calls.readings import STATE_UNCLEAR
 from execution.core._decisions.duplicates import must_keep_own_object, removable_duplicates
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._plans.groups import RESTORED
+from execution.core._principals import PERSON
 from execution.core.command import Command, Review, SagaState
 from execution.core.next_action import steps_to_compensate
 from execution.core.states import (
@@ -38,8 +39,6 @@ FINDINGS: Final = frozenset(
     }
 )
 """Review kinds that report on an effect without changing its recorded outcome."""
-PERSON: Final = "operator:"
-"""Prefix of a review's owner once the review is assigned to an operator."""
 
 _ASKS: Final[Mapping[ReviewKind, str]] = MappingProxyType(
     {

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 from sqlalchemy import JSON, ColumnElement, Connection, Row, case, func, literal, or_, select, union_all
 
 from capabilities.issuer import RiskClass
+from execution.core._principals import PERSON
 from execution.core.command import Review
 from execution.core.states import ApprovalState, ReviewKind, Verdict
 from execution.store import schema
@@ -137,7 +138,7 @@ def _filter_conditions(wanted: ReviewFilter) -> Conditions:
     conditions = [Q.tenant == wanted.tenant, Q.closed_at_ms.is_(None)]
     conditions += [column == value for column, value in exact.items() if value is not None]
     if wanted.owner is not None:
-        conditions.append(Q.owner.in_((wanted.owner, f"operator:{wanted.owner}")))
+        conditions.append(Q.owner.in_((wanted.owner, PERSON + wanted.owner)))
     if wanted.offers is not None:
         offered = literal(",").concat(Q.verdicts).concat(",")
         conditions += [Q.verdict.is_(None), offered.contains(f",{wanted.offers},", autoescape=True)]

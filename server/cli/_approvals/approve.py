@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from execution.core._principals import PERSON
 from server.cli.options import (
     FullOption,
     HomeOption,
@@ -191,7 +192,7 @@ def _approve_one(
         decided = await approvals.approve(at, shown, given, key.name, approvals.sign_with_local_key(shown, key))
         rule = await store_rule(at, act) if act else None
         blocked = await approvals.remaining_blockers(at, shown)
-        _show_approved(output, command, f"operator:{key.name}", decided, blocked, home, rule)
+        _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule)
 
     with_installation(home, run_approve_one)
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from execution.core._principals import PERSON
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
@@ -76,8 +77,8 @@ def _change_json(found: FoundChange) -> dict[str, Any]:
 def _change_lines(change: dict[str, Any]) -> list[str]:
     facts = {
         "agent": change["agent"].removeprefix("agent:"),
-        change["person_role"]: (change["person"] or "").removeprefix("operator:"),
-        "approved by": ", ".join(each.removeprefix("operator:") for each in change["approved_by"]),
+        change["person_role"]: (change["person"] or "").removeprefix(PERSON),
+        "approved by": ", ".join(each.removeprefix(PERSON) for each in change["approved_by"]),
         "command": f"{change['command_id']} ({change['state']})",
         "part of plan": change["plan_id"],
         "undoes": change["undoes"],

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from execution.core._principals import PERSON
 from server.cli._people.operator import note_other_hosts
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
@@ -35,7 +36,7 @@ def change(
     from server._permissions.operators import named_operator
     from server.configuration._system_limits import limits_for
 
-    if not name.removeprefix("operator:"):  # it would stand for the home's only administrator
+    if not name.removeprefix(PERSON):  # it would stand for the home's only administrator
         raise CommandFailed("usage", "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE)
     chosen = {OperatorRole.USE: use, OperatorRole.APPROVE: approve}
     roles = {role: is_given for role, is_given in chosen.items() if is_given is not None}

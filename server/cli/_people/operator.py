@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from execution.core._principals import PERSON
 from server.cli._people.phone import add_phone
 from server.cli.help_text import new_command_group
 from server.cli.options import (
@@ -174,7 +175,7 @@ def passkey_only(
 
     async def run_passkey_only(at: Installation) -> None:
         who, output = named_operator(at.config.settings, name), Output(as_json)
-        signed = [view.rule for view in await list_rules(at) if view.rule.act.by == f"operator:{who}"]
+        signed = [view.rule for view in await list_rules(at) if view.rule.act.by == PERSON + who]
         ended = [rule.terms.name for rule in signed if not rule.act.signature.startswith("passkey.")]
         require_passkey(at.config.home, who)
         lines = [f"Only a passkey can now approve for {who}. Unused approvals from the key file are asked for again."]
@@ -249,7 +250,7 @@ def remove(
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
         if passkey is not None:
-            remove_passkey(at.config.home, name.removeprefix("operator:"), passkey)
+            remove_passkey(at.config.home, name.removeprefix(PERSON), passkey)
             said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID.format('passkey')}"
             output.show({"operator": name, "removed": "passkey"}, text_line(said))
         elif await cancel_invitation(at, name) and name not in at.config.settings.operator:

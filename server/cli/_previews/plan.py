@@ -11,6 +11,7 @@ import typer
 from rich.console import RenderableType
 
 from _remit import files
+from execution.core._principals import PERSON
 from server.cli._access.decisions import parse_intent
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, with_installation
@@ -124,7 +125,7 @@ def _preview_operator_name(at: Installation, operator: str | None) -> str:
     """Return the operator's journal name. A preview needs no key or role."""
     from server._permissions.operators import named_operator
 
-    return f"operator:{named_operator(at.config.settings, operator)}"
+    return PERSON + named_operator(at.config.settings, operator)
 
 
 @plan.command("show")

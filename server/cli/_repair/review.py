@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from execution.core._principals import PERSON
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     FullOption,
@@ -160,7 +161,7 @@ def assign(
 
         who = acting_operator(at, operator, OperatorVerb.REVIEW_ASSIGN)
         name = named_operator(at.config.settings, owner)
-        await sign_and_apply(who, review_id, owner=f"operator:{name}")
+        await sign_and_apply(who, review_id, owner=PERSON + name)
         _show_owner(review_id, name, as_json=as_json)
 
     with_installation(home, run_assign)
@@ -268,7 +269,7 @@ async def _rule_one(review_id: str, verdict: Verdict, by: ActingOperator, reason
 
 
 def _show_owner(review_id: str, name: str, *, as_json: bool) -> None:
-    data = {"review_id": review_id, "owner": f"operator:{name}"}
+    data = {"review_id": review_id, "owner": PERSON + name}
     Output(as_json).show(data, text_line(f"Assigned {review_id} to {name}."))
 
 

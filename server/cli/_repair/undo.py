@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from execution.core._principals import PERSON
 from server._history.lookup import find_status, saga_of
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, text_line
@@ -45,7 +46,7 @@ def undo(
             opening = "Already proposed as" if proposed.deduplicated else "Proposed"
             settings, saga = at.config.settings, await saga_of(at, own)
             advice = f"To approve it, run `remit approve {own}`."
-            if is_barred_as_owner(settings, saga.root, by.removeprefix("operator:")):
+            if is_barred_as_owner(settings, saga.root, by.removeprefix(PERSON)):
                 advice = f"Someone else must approve it. {whom_to_ask(settings, saga)}"
             text = with_home(f'{opening} {own}, "{view.short_title}". {advice}', home)
         data = {"command_id": own, "undoes": proposed.undoes, "deduplicated": proposed.deduplicated}

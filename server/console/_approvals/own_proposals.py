@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from execution.core._agent_withdrawal import was_approved, withdrawal_obstacle
 from execution.core._person import responsible_person
 from execution.core._plans.groups import is_group, progress_of
+from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import Blocker
-from server._access.signing import OPERATOR
 from server._approvals.approvals import explain_refusals
 from server._history.lookup import saga_of
 from server.console.rendering import OperatorRequest
@@ -28,7 +28,7 @@ def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | Non
         return "It was not proposed by your agent."
     if root.is_terminal:
         return "It has already ended."
-    if root.capability_id == OPERATOR + visit.operator and not any(each.given for each in saga.approvals):
+    if root.capability_id == PERSON + visit.operator and not any(each.given for each in saga.approvals):
         return None  # an undo or repeat that they asked for themselves
     is_waiting = Blocker.AWAITING_APPROVAL in root.blocked_by and not (is_group(root) and progress_of(saga).calls)
     if was_approved(saga) and not is_waiting:
@@ -43,6 +43,6 @@ async def withdraw_proposal(visit: OperatorRequest, _: Mapping[str, str]) -> str
         raise CommandFailed("not_withdrawn", f"Nothing was withdrawn. {obstacle}")
     async with explain_refusals():
         reason = f"withdrawn by {visit.operator}"
-        await visit.at.operations().cancel(saga.root.command_id, operator=OPERATOR + visit.operator, reason=reason)
+        await visit.at.operations().cancel(saga.root.command_id, operator=PERSON + visit.operator, reason=reason)
     visit.session.told = "The proposal is withdrawn."
     return f"/commands/{saga.root.command_id}"

@@ -9,6 +9,7 @@ from typing import Final
 
 from execution.core._person import responsible_person
 from execution.core._plans.groups import GROUP, link_of
+from execution.core._principals import PERSON
 from execution.core.states import Blocker, ReviewKind
 from execution.store._approvals import attention, pending
 from execution.store._approvals.attention import WaitingRequest
@@ -17,7 +18,6 @@ from execution.store._approvals.readiness import stuck_jobs
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
-from server._access.signing import OPERATOR
 from server._permissions.approving import possible_approvers
 from server._permissions.operators import approvers_for
 from server.configuration.roles import ROLES, OperatorVerb
@@ -144,7 +144,7 @@ def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
 
 def _approvable(visit: OperatorRequest, conn: Connection, waiting: list[WaitingRequest]) -> list[WaitingRequest]:
     """Keep what the operator may approve and has not approved. One token's calls of one tool share that answer."""
-    settings, name = visit.at.config.settings, OPERATOR + visit.operator
+    settings, name = visit.at.config.settings, PERSON + visit.operator
     allowed: dict[tuple[str, ...], bool] = {}
     found = []
     for each in waiting:

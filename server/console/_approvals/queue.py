@@ -16,10 +16,10 @@ from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
+from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.views.status import approval_view
-from server._access.signing import OPERATOR
 from server._approvals import approvals
 from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
@@ -164,7 +164,7 @@ async def approve_selection(visit: OperatorRequest, form: Mapping[str, str]) -> 
     """Approve each selected proposal that is still as it was shown, and report the others."""
     views, approved, notes = await selected_views(visit, form, (_SELECTED,)), [], []
     selection, interrupted = Selection(visit.at), set[tuple[str, str, str]]()
-    await recheck_selection(visit.at, [view.command_id for view in views], OPERATOR + visit.operator)
+    await recheck_selection(visit.at, [view.command_id for view in views], PERSON + visit.operator)
     for view in views:
         title, sequence = quoted_title(view), (view.principal, view.object_kind, view.site)
         if sequence in interrupted:

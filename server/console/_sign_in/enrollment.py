@@ -18,6 +18,7 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
+from execution.core._principals import PERSON
 from execution.store._access import invitations
 from execution.text.timestamps import format_timestamp
 from server._people.operator_config import add_passkey, is_writable, require_passkey
@@ -55,7 +56,7 @@ async def enroll(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     config, name, registration = visit.at.config, visit.operator, form.get("registration", "")
     if not _may_enroll(visit):
         raise CommandFailed("invitation_needed", "You need an invitation to add a passkey here.")
-    signer = known_operators(config.settings)[f"operator:{name}"]
+    signer = known_operators(config.settings)[PERSON + name]
     if not signer.has_signed(ENROLL_DOMAIN + registration.encode(), form.get("signature", "")):
         raise CommandFailed("bad_signature", "The passkey was not added: the request was not signed with your key.")
     passkey = _verify_registration(registration, visit.session.csrf, visit.request)

@@ -14,6 +14,7 @@ from typing import Final
 from capabilities import base64url
 from capabilities._passkeys import PREFIX, Passkey
 from capabilities.keys import LOGIN_DOMAIN, is_login_signed_by
+from execution.core._principals import PERSON
 from execution.ports import Clock
 from server._permissions.operators import known_operators
 from server.configuration.settings import Settings
@@ -67,7 +68,7 @@ def signer_of(settings: Settings, challenge: str, signature: str) -> str | None:
     given = base64url.decode(signature) or b""
     for named, known in known_operators(settings).items():
         if known.key is not None and is_login_signed_by(known.key, challenge.encode(), given):
-            return named.removeprefix("operator:")
+            return named.removeprefix(PERSON)
     return None
 
 

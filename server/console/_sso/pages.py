@@ -15,6 +15,7 @@ from starlette.responses import RedirectResponse, Response
 from adapters._openid import GOOGLE, OpenIdProvider, ProviderError, printable
 from capabilities._passkeys import registered_passkey
 from capabilities.errors import KeyFileError
+from execution.core._principals import PERSON
 from execution.text.timestamps import format_timestamp
 from server._permissions.operators import known_operators
 from server._sso import accounts
@@ -87,7 +88,7 @@ class SsoPages:
 
     async def begin_link(self, visit: OperatorRequest, form: Mapping[str, str]) -> str:
         """Accept a person's signed request to link an account. A session alone is not enough."""
-        signer = known_operators(visit.at.config.settings)[f"operator:{visit.operator}"]
+        signer = known_operators(visit.at.config.settings)[PERSON + visit.operator]
         if not signer.has_signed(visit.session.link_statement, form.get("signature", "")):
             raise CommandFailed("bad_signature", "Nothing was linked: the request was not signed by you.")
         visit.session.may_link = True
