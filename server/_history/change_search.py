@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from execution.core._calls.undo import undoes
-from execution.core._person import person_of
+from execution.core._person import person_of, requester_of
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
@@ -228,8 +228,8 @@ def _summarize(found: ChangedObject) -> ObjectSummary:
 
 async def _person_behind(at: Installation, root: Command) -> tuple[str, str]:
     """Return the operator who asked for the command, or else whose agent it is, or else who gave the agent access."""
-    if root.capability_id.startswith(PERSON):
-        return root.capability_id, "asked for by"
+    if requester := requester_of(root):
+        return PERSON + requester, "asked for by"
     if person := person_of(root):
         return PERSON + person, "agent of"
     agent = root.principal.removeprefix("agent:").lower()

@@ -15,7 +15,7 @@ from capabilities.errors import KeyFileError
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
-from execution.core._person import person_of
+from execution.core._person import person_of, requester_of
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
@@ -253,9 +253,7 @@ def _record_act(at: Installation, conn: Connection, verb: OperatorVerb, subject:
 
 def _requester(owners: AgentOwners, root: Command, conn: Connection) -> str:
     """Return who wants the command to run. A colleague's undo of the person's change is that colleague's."""
-    if root.capability_id.startswith(PERSON):
-        return root.capability_id.removeprefix(PERSON)
-    return person_of(root) or owners.of_agent(conn, root.principal, root.decision_id)
+    return requester_of(root) or person_of(root) or owners.of_agent(conn, root.principal, root.decision_id)
 
 
 async def _cancel(at: Installation, root_id: str, reason: str, ended: Ended) -> None:
