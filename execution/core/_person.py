@@ -6,7 +6,7 @@ from typing import Final
 
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group, listed_calls
-from execution.core._principals import PERSON
+from execution.core._principals import PERSON, person_in_name
 from execution.core.command import Command, parse_params
 
 PERSON_PARAMETER: Final = "person"
@@ -38,6 +38,6 @@ def responsible_person(root: Command) -> str:
 
 def agent_with_person(agent: str, person: str) -> str:
     """Add the person to an agent's name, as in `agent:writer (ann)`, unless the agent is named after them."""
-    if not person or agent.removeprefix("agent:").rpartition(".")[0] == person:
+    if not person or person_in_name(agent.removeprefix("agent:")) == person:
         return agent
     return f"{agent} ({person})"

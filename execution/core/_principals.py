@@ -4,3 +4,8 @@ from typing import Final
 
 PERSON: Final = "operator:"
 """Prefix of an operator's name, as in `operator:ann`."""
+
+
+def person_in_name(agent: str) -> str:
+    """Return `ann` for the agent `ann.writer`, or "" for a name without a dot. Pass the name without `agent:`."""
+    return agent.rpartition(".")[0]

@@ -12,7 +12,7 @@ from typing import Final
 from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
 from execution.core._plans.groups import CALLS_MAX
-from execution.core._principals import PERSON
+from execution.core._principals import PERSON, person_in_name
 from execution.policy.approvers import Approver
 from execution.ports._reads import UNPUBLISHED_SCOPE
 from server._access.connectors import consent_of
@@ -42,7 +42,7 @@ def check_agent_name(settings: Settings, signer: str, agent: str) -> None:
     agent = agent.removeprefix(AGENT_PREFIX)
     is_issuer = OperatorRole.ISSUE in settings.operator[signer].roles
     for name, section in settings.operator.items():
-        is_their_agent = OperatorRole.USE in section.roles and _person_in(agent) == name
+        is_their_agent = OperatorRole.USE in section.roles and person_in_name(agent) == name
         is_their_name = agent in (each.removeprefix(AGENT_PREFIX) for each in (name, *section.aliases))
         if name != signer and (is_their_agent or (is_their_name and not is_issuer)):
             message = f'The agent name "{agent}" belongs to {name}.'
@@ -71,7 +71,7 @@ def is_within_use_role(decision: DecisionRecord, signer: Approver, signed_at_ms:
     places = [(str(each.intent), name.split("/")[1]) for each in decision.permissions for name in each.resources]
     return (
         is_personal(decision)
-        and PERSON + _person_in(decision.agent.removeprefix(AGENT_PREFIX)) == decision.who
+        and PERSON + person_in_name(decision.agent.removeprefix(AGENT_PREFIX)) == decision.who
         and decision.queries == (QueryScope(agent=decision.agent),)
         and all(signer.covers_use(intent, place) for intent, place in places)
         and all(tuple(read.split("/")[:2]) in places for read in decision.reads)
@@ -91,7 +91,3 @@ def with_team_terms(settings: Settings, request: TokenRequest) -> TokenRequest:
         allow_rules=settings.team.rules == "all",
         allow_short_rules=settings.team.rules == "short",
     )
-
-
-def _person_in(agent: str) -> str:
-    return agent.rpartition(".")[0]

@@ -14,7 +14,7 @@ from execution.admin.operations import Operations
 from execution.admission.history import load_object_history
 from execution.admission.precedence import next_version
 from execution.core._calls.attachments import full_params, is_erased
-from execution.core._principals import PERSON
+from execution.core._principals import PERSON, person_in_name
 from execution.core.command import Command
 from execution.policy.approvers import Approvers
 from execution.ports import Clock
@@ -62,7 +62,7 @@ def _is_connector_disconnected(conn: Connection, scopes: Iterable[RevocationScop
 
 def _person_has_no_role(people: Approvers, agent: str) -> bool:
     """Whether the agent is named after a person who has lost all roles, which single sign-on can give back."""
-    name = agent.removeprefix("agent:").rpartition(".")[0]
+    name = person_in_name(agent.removeprefix("agent:"))
     person = people.get(PERSON + name) if name else None
     return person is not None and not person.may
 
