@@ -7,9 +7,9 @@ from typing import Any
 
 from execution.store._approvals import loosening_log
 from server._people.operator_config import edit_config
+from server.configuration._system_limits import known_systems, require_known_systems
 from server.configuration.loader import load_config
 from server.configuration.settings import Settings
-from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 
 
@@ -18,11 +18,7 @@ async def set_self_approval(at: Installation, systems: Sequence[str], *, allowed
 
     def edit_document(document: Any, settings: Settings) -> None:
         before = set(settings.team.self_approval)
-        known = {*settings.intent, *settings.site, *settings.service, *before}
-        for name in systems:
-            if name not in known:
-                fix = f"Use one of: {', '.join(sorted(known))}." if known else "Add it first with `remit wrap`."
-                raise CommandFailed("unknown_system", f'Unknown system "{name}".', fix, ExitCode.USAGE)
+        require_known_systems(systems, {*known_systems(settings), *before})
         document.setdefault("team", {})
         document["team"]["self_approval"] = sorted(before.union(systems) if allowed else before.difference(systems))
 

@@ -1,4 +1,4 @@
-"""Converts the names of systems to the `intents` and `sites` that limit an operator."""
+"""Lists the systems of a home, and converts their names to the `intents` and `sites` that limit an operator."""
 
 from __future__ import annotations
 
@@ -8,18 +8,29 @@ from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 
 
-def limits_for(settings: Settings, systems: Collection[str]) -> dict[str, list[str]]:
-    """Return the operator's settings for those systems, or none if no system is named. Raises CommandFailed.
+def known_systems(settings: Settings) -> dict[str, tuple[str, list[str]]]:
+    """Return the intent and the places of each system, by its name.
 
     A system is a wrapped server, database, cluster or custom intent, or one WordPress site or service.
     """
     known = {name: ("publish", [name]) for name in settings.site}
     known |= {name: ("provision", [name]) for name in settings.service}
     known |= {name: (name, settings.places(name)) for name in settings.intent}
+    return known
+
+
+def require_known_systems(systems: Collection[str], known: Collection[str]) -> None:
+    """Raise CommandFailed for the first system that is not known."""
     for name in systems:
         if name not in known:
             fix = f"Use one of: {', '.join(sorted(known))}." if known else "Add it first with `remit wrap`."
             raise CommandFailed("unknown_system", f'Unknown system "{name}".', fix, ExitCode.USAGE)
+
+
+def limits_for(settings: Settings, systems: Collection[str]) -> dict[str, list[str]]:
+    """Return the operator's settings for those systems, or none if no system is named. Raises CommandFailed."""
+    known = known_systems(settings)
+    require_known_systems(systems, known)
     if not systems:
         return {}
     intents = sorted({known[name][0] for name in systems})
