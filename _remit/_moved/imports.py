@@ -111,7 +111,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.cli._approvals.view": ("server._approvals.approvals:ApprovalScreen",),
     "server.cli._history.status": ("server._history.read_log:find_read",),
+    "server.configuration.settings": ("urllib.parse:unquote",),
     "server.configuration.validation": (
+        "re:",
         "execution.sagas._purge_urls:BATCHES_MAX",
         "execution.sagas._purge_urls:LIVE",
         "execution.sagas._purge_urls:is_purge_entry",

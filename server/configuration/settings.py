@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 from typing import Annotated, Any, Final, Literal
-from urllib.parse import unquote
 
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
@@ -18,6 +17,7 @@ from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
 from server.configuration._sso_sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
+from server.configuration._url_passwords import has_password
 from server.configuration.listeners import (
     ConfigSection,
     ConnectorsSection,
@@ -108,11 +108,6 @@ class BusSection(ConfigSection):
         if url and (has_password(url) if url.startswith("postgres") else "@" in url):
             raise ValueError("the URL contains credentials; save it in a file with mode 0600 and set url_file instead")
         return url
-
-
-def has_password(url: str) -> bool:
-    """Return whether a database URL may contain a password, even a badly escaped one."""
-    return re.search(r"(?is)://.*:.*@|(password|secret|_key)\s*=", unquote(url)) is not None
 
 
 class GatewaySection(ConfigSection):

@@ -6,7 +6,6 @@ built.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -16,6 +15,7 @@ from pydantic import ValidationError
 
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import InvalidTimestamp, zone_named
+from server.configuration._url_passwords import contains_url_with_password
 from server.configuration._urls import is_safe_url as is_safe_url
 from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
 from server.configuration.policy import places_lacking_approvers
@@ -26,7 +26,6 @@ RESERVED_INTENTS: Final = frozenset(
     {"publish", "withdraw", "provision", "provisioning", "query", "article", "site", "slug", "service", "command"}
 )
 """An intent's name is used in its tool, keys and resources, where these words already have a meaning."""
-_PASSWORD_IN_URL: Final = re.compile(r"://[^/@:\s]*:[^/@\s]+@")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +97,7 @@ def _intent_problems(settings: Settings) -> Iterator[ConfigProblem]:
             except ValidationError as error:
                 first = error.errors()[0]
                 yield ConfigProblem(f"intent.{name}.{place}.{first['loc'][0]}", first["msg"], "Correct the value.")
-        if _PASSWORD_IN_URL.search(section.model_dump_json(indent=0)):
+        if contains_url_with_password(section.model_dump_json(indent=0)):
             fix = "Declare that setting as a secret, and set it with KEY_file or KEY_env."
             yield ConfigProblem(f"intent.{name}", "a URL contains a password", fix)
 
@@ -167,7 +166,7 @@ def _password_problems(settings: Settings) -> Iterator[ConfigProblem]:
     urls |= {"publications": settings.publications.url} if settings.publications else {}
     urls |= {"monitoring": settings.monitoring.url} if settings.monitoring else {}
     for where, url in urls.items():
-        if _PASSWORD_IN_URL.search(url or ""):
+        if contains_url_with_password(url or ""):
             yield ConfigProblem(f"{where}.url", "the URL contains a password", fix)
 
 

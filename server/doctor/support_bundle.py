@@ -41,6 +41,7 @@ from execution.store._maintenance.diagnostics import SQLITE_VERSION
 from execution.store.connection import Connection
 from execution.views.titles import TITLE_FIELD
 from server.agent_api.results import format_time, full_status
+from server.configuration._url_passwords import hide_url_passwords
 from server.configuration.loader import Config, ConfigError, ConfigSecret
 from server.doctor import run_checks
 from server.installation import Installation
@@ -94,7 +95,6 @@ _TELLING: Final = frozenset(
     }
 )
 """Approval subject fields that hold no content: hashes, locations and times."""
-_PASSWORD_IN_URL: Final = re.compile(r'(://[^/@:\s]*:)[^/@\s]*(?=@)|([?&]\w*password=)(?:[^&\s"\\]|\\.)*')
 
 
 class BundleExists(Exception):
@@ -182,7 +182,7 @@ def secret_redactor(config: Config) -> Callable[[str], str]:
     def redact_text(text: str) -> str:
         for form in forms:
             text = text.replace(form, HIDDEN)
-        return redact(_PASSWORD_IN_URL.sub(rf"\1\2{HIDDEN}", text))
+        return redact(hide_url_passwords(text, HIDDEN))
 
     return redact_text
 
