@@ -71,6 +71,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server._access.tokens": ("execution.ports._reads:DEFAULT_SCOPE",),
     "server._approvals.approvals": ("execution.sagas.publishing._steps.draft_revision:revised_subject",),
     "server._history.lookup": ("server._history.read_log:find_read",),
+    "server._permissions.operators": (
+        "server.configuration.loader:load_config",
+        "server.configuration.loader:CONFIG_NAME",
+        "capabilities.file_cache:file_stamp",
+    ),
     "server._processes.processes": ("adapters.transport.network:Proxy", "pathlib:Path", "server.app:open_installation"),
     "server._repair.proposals": (
         "execution.sagas.withdrawal.saga:WITHDRAW",

@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from capabilities.file_cache import file_stamp
 from capabilities.resources import AGENT_PREFIX
 from execution.core._principals import PERSON
 from execution.proposal import Proposer
@@ -16,7 +15,8 @@ from execution.store._access import authority
 from execution.store._access import people as _people
 from execution.store.connection import Connection
 from execution.store.writer import Store
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config
+from server._permissions.reloading import ReloadedSettings
+from server.configuration.loader import Config, ConfigError
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import OperatorSection, Settings
 
@@ -84,10 +84,8 @@ class ProposalOwners:
     """Names the person of each new proposal on a shared server. It follows changes of remit.toml without a restart."""
 
     def __init__(self, config: Config, store: Store) -> None:
-        self._home = config.home
-        self._settings = config.settings
+        self._settings = ReloadedSettings(config)
         self._store = store
-        self._stamp: tuple[int, ...] | None = None
 
     async def person_of(self, proposer: Proposer) -> str:
         """Return the agent's person, also if an operator repeats or undoes that agent's command."""
@@ -101,12 +99,8 @@ class ProposalOwners:
         return await self._store.read(read_journal)
 
     def _current_settings(self) -> Settings:
-        stamp = file_stamp(self._home / CONFIG_NAME)
-        if stamp != self._stamp:
-            try:
-                self._settings = load_config(self._home).settings
-            except ConfigError as error:
-                log.warning("cannot reload remit.toml; keeping the previous people: %s", error)
-            else:
-                self._stamp = stamp
-        return self._settings
+        try:
+            return self._settings.current()
+        except ConfigError as error:
+            log.warning("cannot reload remit.toml; keeping the previous people: %s", error)
+            return self._settings.last_valid

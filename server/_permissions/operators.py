@@ -15,17 +15,15 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from capabilities._passkeys import PREFIX
-from capabilities.file_cache import file_stamp
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
 from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.policy.approvers import Approver, Approvers, eligible_approvers
+from server._permissions.reloading import ReloadedSettings
 from server.configuration.loader import (
-    CONFIG_NAME,
     OPERATOR_KEY_VARIABLE,
     Config,
     ConfigError,
-    load_config,
     operator_key_from_environment,
 )
 from server.configuration.roles import ROLES, OperatorRole, OperatorVerb
@@ -188,10 +186,9 @@ class ConfiguredOperators(Mapping[str, Approver]):
     def __init__(self, config: Config, of: Callable[[Settings], Approvers]) -> None:
         self._home = config.home
         self._of = of
-        self._loaded = config.settings
+        self._settings = ReloadedSettings(config)
         self._current = config.settings
         self._known = of(config.settings)
-        self._file: tuple[int, ...] | None = None  # the file may have changed since `config` was loaded
         self._reported: tuple[int, ...] | None = None
 
     def get(self, named: str, default: Any = None) -> Any:
@@ -210,28 +207,23 @@ class ConfiguredOperators(Mapping[str, Approver]):
         return len(self._known)
 
     def _reload_if_changed(self) -> None:
-        file = file_stamp(self._home / CONFIG_NAME)
-        if file == self._file and self._loaded.sso is None:
-            return
         try:
-            current = self._loaded = load_config(self._home).settings
+            current = self._settings.current(force=self._settings.last_valid.sso is not None)
         except ConfigError as error:  # the cause may be temporary, so the next lookup tries again
-            if file != self._reported:
+            if self._settings.stamp != self._reported:
                 log.error("cannot reload remit.toml; keeping the previous operators: %s", error)
-            self._reported = file
+            self._reported = self._settings.stamp
             current = self._without_lapsed_access()
-        else:
-            self._file = file
         if current is not self._current:
             self._current = current
             self._known = self._of(current)
 
     def _without_lapsed_access(self) -> Settings:
-        if self._loaded.sso is None:
-            return self._loaded
+        if self._settings.last_valid.sso is None:
+            return self._settings.last_valid
         from server.configuration._sso.access import with_current_access
 
-        return with_current_access(self._loaded, self._home)
+        return with_current_access(self._settings.last_valid, self._home)
 
 
 def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: bool = False) -> Approvers:

@@ -33,7 +33,7 @@ def test_worker_notices_a_removed_operator_after_a_failed_reload(desk):
     approvers = ConfiguredOperators(load_config(desk.home), approvers_of)
     remove_operator(desk.home, "ben")
     with mock.patch(
-        "server._permissions.operators.load_config", side_effect=ConfigError("remit.toml", "too many open files", "")
+        "server._permissions.reloading.load_config", side_effect=ConfigError("remit.toml", "too many open files", "")
     ):
         assert approvers.get("operator:olivia") is not None
     assert approvers.get("operator:ben") is None
