@@ -11,7 +11,8 @@ from execution.api._watch import UndoContext
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import CHANGES_FIELD
-from execution.views._change_lists import PLAIN_KIND, plural
+from execution.text._plurals import plural
+from execution.views._change_lists import PLAIN_KIND
 from execution.views.titles import TITLE_FIELD, shorten_title
 
 _OPPOSITE: Final = {ChangeAction.CREATE: ChangeAction.DELETE, ChangeAction.DELETE: ChangeAction.CREATE}

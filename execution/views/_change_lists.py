@@ -12,6 +12,7 @@ from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD
 from execution.core._plans.groups import Reversibility
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
+from execution.text._plurals import plural
 
 UNKNOWN: Final = ChangeList((Change(kind="call", name="", action=ChangeAction.UNKNOWN),), is_complete=False)
 PAST: Final = {
@@ -75,15 +76,6 @@ def _list_of_diff(diff: str) -> ChangeList:
 def changes_of(call: CallView) -> ChangeList:
     """Return a call's list. Without one, it is one change of unknown effect."""
     return call.changes or UNKNOWN
-
-
-def plural(kind: str, count: int) -> str:
-    """Return the noun for this many objects."""
-    if count == 1:
-        return kind
-    if re.search(r"[^aeiou]y$", kind):
-        return f"{kind[:-1]}ies"
-    return f"{kind}es" if kind.endswith(("s", "x", "ch", "sh")) else f"{kind}s"
 
 
 def count_changes(lists: Sequence[ChangeList]) -> str:

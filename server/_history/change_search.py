@@ -19,7 +19,8 @@ from execution.store._commands import registry
 from execution.store._objects import name_index
 from execution.store._objects.name_index import NEWEST, RootRow, Write
 from execution.store.connection import Connection
-from execution.views._change_lists import PAST, plural
+from execution.text._plurals import plural
+from execution.views._change_lists import PAST
 from execution.views._changed_objects import (
     ChangedObject,
     changed_objects,

@@ -19,6 +19,7 @@ from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 from rich.table import Table
 from rich.text import Text
 
+from execution.text._plurals import plural
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
 from server.exits import CommandFailed, ExitCode
@@ -176,8 +177,8 @@ def text_line(text: str, style: str = "") -> Text:
 
 
 def pluralize(count: int, noun: str) -> str:
-    """Format a count with a regular noun: `1 command`, `2 commands`."""
-    return f"{count} {noun}{'s' * (count != 1)}"
+    """Format a count with its noun: `1 command`, `2 commands`."""
+    return f"{count} {plural(noun, count)}"
 
 
 def on_terminal() -> bool:
