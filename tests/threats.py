@@ -1,4 +1,4 @@
-"""The threats that Remit is built against, in the order of the security rules.
+"""The threats that Remit is built against. docs/explanations/security.md describes its defences.
 
 Each is shown by a test that is marked with its id, like any behaviour: `tests/repo/test_behaviours.py` holds it to
 that.

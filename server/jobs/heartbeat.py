@@ -19,7 +19,7 @@ from server.jobs._idle import until_next_beat_s
 
 TICK_S: Final = 10.0
 STEP_MS: Final = 2_000
-"""The clock error tolerated between two heartbeats (J in the protocol)."""
+"""The clock error tolerated between two heartbeats."""
 BELIEVED_S: Final = 3_600.0
 """How long a forward clock jump must persist before it is trusted."""
 

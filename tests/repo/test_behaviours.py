@@ -9,7 +9,7 @@ import pytest
 
 from tests.behaviours import BEHAVIOURS
 from tests.incidents import INCIDENTS, NOT_HERE, NUMBERS
-from tests.repo.tree import dotted, modules, nodes
+from tests.repo.tree import dotted, modules, nodes, text
 from tests.threats import THREATS, THREATS_COUNT
 
 pytestmark = pytest.mark.xdist_group("source")  # one process parses the source tree
@@ -63,3 +63,15 @@ def test_each_behaviour_is_a_sentence_with_a_source() -> None:
         assert re.fullmatch(r"[a-z0-9]+([.-][a-z0-9]+)*", name)
         assert behaviour.sentence.endswith("."), name
         assert behaviour.source, name
+
+
+def test_each_source_is_in_the_repository_or_a_public_standard() -> None:
+    for source in {part for behaviour in BEHAVIOURS.values() for part in behaviour.source.split("; ")}:
+        page, _, anchor = source.partition("#")
+        if page.endswith(".md"):
+            headings = re.findall(r"^#+ (.*)", text(page), re.MULTILINE)
+            assert anchor in ["", *(re.sub(r"[^\w -]", "", each).lower().replace(" ", "-") for each in headings)], (
+                source
+            )
+        elif source not in THREATS and source not in INCIDENTS:
+            assert source.startswith(("RFC ", "MCP", "W3C ", "OpenTelemetry", "Standard Webhooks")), source

@@ -738,21 +738,25 @@ def _of(breaks: Callable[[Patch], None], *laws: Invariant, world: AnyWorld = Wor
 LATE: Final = (Invariant.NO_DUPLICATE, Invariant.GHOSTS_KNOWN, Invariant.UNWOUND_IS_TRUE, Invariant.STOPS_HOLD)
 """What a write that comes too late may break."""
 MUTANTS: Final[dict[str, Mutant]] = {
-    "M1": _of(sends_before_the_commit, Invariant.WRITE_AHEAD),
-    "M2": _of(
+    "sends_before_the_commit": _of(sends_before_the_commit, Invariant.WRITE_AHEAD),
+    "takes_a_timeout_for_a_failure": _of(
         takes_a_timeout_for_a_failure,
         Invariant.GHOSTS_KNOWN,
         Invariant.UNWOUND_IS_TRUE,
         Invariant.NO_DUPLICATE,
         first=9,
     ),
-    "M3": _of(takes_an_error_after_the_body_for_a_refusal, Invariant.NO_DUPLICATE, world=World.FOCUS, first=188),
-    "M4": _of(takes_an_unreadable_answer_for_success, Invariant.SUCCESS_IS_TRUE, world=World.FOCUS, first=15),
-    "M5": _of(queues_what_is_unknown, Invariant.MAIL_ONCE, first=9),
-    "M6": _of(
+    "takes_an_error_after_the_body_for_a_refusal": _of(
+        takes_an_error_after_the_body_for_a_refusal, Invariant.NO_DUPLICATE, world=World.FOCUS, first=188
+    ),
+    "takes_an_unreadable_answer_for_success": _of(
+        takes_an_unreadable_answer_for_success, Invariant.SUCCESS_IS_TRUE, world=World.FOCUS, first=15
+    ),
+    "queues_what_is_unknown": _of(queues_what_is_unknown, Invariant.MAIL_ONCE, first=9),
+    "waits_for_no_quiescence": _of(
         waits_for_no_quiescence, Invariant.NO_DUPLICATE, Invariant.UNWOUND_IS_TRUE, Invariant.STATUS_IS_TRUE, first=62
     ),
-    "M7": _of(
+    "forgets_the_way_to_the_server": _of(
         forgets_the_way_to_the_server,
         Invariant.NO_DUPLICATE,
         Invariant.UNWOUND_IS_TRUE,
@@ -760,36 +764,44 @@ MUTANTS: Final[dict[str, Mutant]] = {
         world=World.FOCUS,
         first=26,
     ),
-    "M9": _of(
+    "remembers_the_last_attempt_only": _of(
         remembers_the_last_attempt_only,
         Invariant.NO_DUPLICATE,
         Invariant.UNWOUND_IS_TRUE,
         Invariant.CONVERGES,
         first=19,
     ),
-    "M11": _of(commits_under_any_epoch, Invariant.EPOCHS_RISE, world=World.STALLED),
-    "M13": _of(queues_what_a_dead_owner_left, Invariant.GHOSTS_KNOWN, world=World.UPGRADED, first=8),
-    "M17": _of(believes_the_wall_clock, *LATE, Invariant.STATUS_IS_TRUE, world=World.CLOCKS, first=12),
-    "M21": _of(trashes_without_looking, Invariant.NO_LIVE_TRASHED, first=11),
-    "M22": _of(
+    "commits_under_any_epoch": _of(commits_under_any_epoch, Invariant.EPOCHS_RISE, world=World.STALLED),
+    "queues_what_a_dead_owner_left": _of(
+        queues_what_a_dead_owner_left, Invariant.GHOSTS_KNOWN, world=World.UPGRADED, first=8
+    ),
+    "believes_the_wall_clock": _of(
+        believes_the_wall_clock, *LATE, Invariant.STATUS_IS_TRUE, world=World.CLOCKS, first=12
+    ),
+    "trashes_without_looking": _of(trashes_without_looking, Invariant.NO_LIVE_TRASHED, first=11),
+    "believes_a_journal_that_went_back": _of(
         believes_a_journal_that_went_back, Invariant.MAIL_ONCE, Invariant.NO_DUPLICATE, world=World.RESTORED, first=10
     ),
-    "M24": _of(
+    "gives_up_a_retry_without_a_read": _of(
         gives_up_a_retry_without_a_read,
         Invariant.UNWOUND_IS_TRUE,
         Invariant.STATUS_IS_TRUE,
         world=World.FOCUS,
         first=94,
     ),
-    "M25": _of(rules_before_quiescence, Invariant.MAIL_ONCE, Invariant.NO_DUPLICATE, world=World.FOCUS, first=64),
-    "M31": _of(sweeps_nothing, Invariant.CONVERGES, first=2),
-    "M32": _of(fails_and_unwinds_in_two_transactions, Invariant.UNWOUND_IS_TRUE, world=World.TWINS, first=2),
-    "M39": _of(
+    "rules_before_quiescence": _of(
+        rules_before_quiescence, Invariant.MAIL_ONCE, Invariant.NO_DUPLICATE, world=World.FOCUS, first=64
+    ),
+    "sweeps_nothing": _of(sweeps_nothing, Invariant.CONVERGES, first=2),
+    "fails_and_unwinds_in_two_transactions": _of(
+        fails_and_unwinds_in_two_transactions, Invariant.UNWOUND_IS_TRUE, world=World.TWINS, first=2
+    ),
+    "adopts_what_is_foreign": _of(
         adopts_what_is_foreign, Invariant.SUCCESS_IS_TRUE, Invariant.NO_LOST_UPDATE, Invariant.UNWOUND_IS_TRUE, first=3
     ),
-    "M40": _of(ignores_the_backoff, Invariant.NO_EARLY_RETRY),
-    "M12": _of(claims_under_the_same_epoch, Invariant.EPOCHS_RISE, first=1),
-    "M14": _of(
+    "ignores_the_backoff": _of(ignores_the_backoff, Invariant.NO_EARLY_RETRY),
+    "claims_under_the_same_epoch": _of(claims_under_the_same_epoch, Invariant.EPOCHS_RISE, first=1),
+    "looks_at_no_clock_before_the_write": _of(
         looks_at_no_clock_before_the_write,
         Invariant.NO_DUPLICATE,
         Invariant.GHOSTS_KNOWN,
@@ -798,14 +810,20 @@ MUTANTS: Final[dict[str, Mutant]] = {
         world=World.STALLED,
         first=134,
     ),
-    "M15": _of(counts_from_the_commits_answer, *LATE, world=World.STALLED, first=134),
-    "M27": _of(calls_a_lost_compensation_done, Invariant.UNWOUND_IS_TRUE, first=901),
-    "M29": _of(asks_leave_to_find_out, Invariant.CONVERGES, world=World.FOCUS, first=114),
-    "M33": _of(keys_without_the_site, Invariant.NOTHING_LOST, world=World.TWINS, first=6),
-    "M34": _of(keys_by_whoever_proposes, Invariant.NO_DUPLICATE, Invariant.ONE_COMMAND, first=2),
-    "M35": _of(supersedes_nothing, Invariant.STATUS_IS_TRUE, Invariant.NO_LOST_UPDATE, world=World.FOCUS, first=160),
-    "M36": _of(locks_each_step_against_its_own_saga, Invariant.CONVERGES, Invariant.QUARANTINE),
-    "M38": _of(numbers_repetitions_by_count, Invariant.ONE_COMMAND, world=World.TWINS, first=1),
+    "counts_from_the_commits_answer": _of(counts_from_the_commits_answer, *LATE, world=World.STALLED, first=134),
+    "calls_a_lost_compensation_done": _of(calls_a_lost_compensation_done, Invariant.UNWOUND_IS_TRUE, first=901),
+    "asks_leave_to_find_out": _of(asks_leave_to_find_out, Invariant.CONVERGES, world=World.FOCUS, first=114),
+    "keys_without_the_site": _of(keys_without_the_site, Invariant.NOTHING_LOST, world=World.TWINS, first=6),
+    "keys_by_whoever_proposes": _of(keys_by_whoever_proposes, Invariant.NO_DUPLICATE, Invariant.ONE_COMMAND, first=2),
+    "supersedes_nothing": _of(
+        supersedes_nothing, Invariant.STATUS_IS_TRUE, Invariant.NO_LOST_UPDATE, world=World.FOCUS, first=160
+    ),
+    "locks_each_step_against_its_own_saga": _of(
+        locks_each_step_against_its_own_saga, Invariant.CONVERGES, Invariant.QUARANTINE
+    ),
+    "numbers_repetitions_by_count": _of(
+        numbers_repetitions_by_count, Invariant.ONE_COMMAND, world=World.TWINS, first=1
+    ),
     "three_tries": _of(gives_up_after_a_few_tries, Invariant.OUTAGES_HEAL, world=World.OUTAGE, first=1),
     "unverified": _of(believes_every_receipt, Invariant.SUCCESS_IS_TRUE, first=4),
     "unlinked": _of(forgets_the_link_to_the_event_before, Invariant.JOURNAL_VERIFIES),
@@ -814,7 +832,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "newest": _of(goes_on_by_the_newest_definition, Invariant.ONE_DEFINITION, world=World.UPGRADED, first=2),
     "greedy": _of(claims_what_it_has_no_definition_for, Invariant.NOTHING_BREAKS, world=World.UPGRADED, first=5),
     "hasty": _of(says_done_too_soon, Invariant.STATUS_IS_TRUE),
-    "M18": _of(
+    "holds_what_is_unknown": _of(
         holds_what_is_unknown,
         Invariant.NO_DUPLICATE,
         Invariant.GHOSTS_KNOWN,
@@ -822,7 +840,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
         world=World.FOCUS,
         first=153,
     ),
-    "M19": _of(
+    "takes_back_what_is_being_sent": _of(
         takes_back_what_is_being_sent,
         Invariant.UNWOUND_IS_TRUE,
         Invariant.STATUS_IS_TRUE,
@@ -830,7 +848,9 @@ MUTANTS: Final[dict[str, Mutant]] = {
         world=World.STALLED,
         first=80,
     ),
-    "M28": _of(repeats_unread_what_must_not_be, Invariant.NO_DUPLICATE, Invariant.UNWOUND_IS_TRUE, first=49),
+    "repeats_unread_what_must_not_be": _of(
+        repeats_unread_what_must_not_be, Invariant.NO_DUPLICATE, Invariant.UNWOUND_IS_TRUE, first=49
+    ),
     "impatient": _of(
         gives_up_before_quiescence, Invariant.UNWOUND_IS_TRUE, Invariant.STATUS_IS_TRUE, world=World.FOCUS, first=171
     ),
@@ -864,4 +884,3 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
     "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=315),
 }
-"""By their numbers in the protocol; those with names have none there."""

@@ -28,28 +28,44 @@ SCHEDULES = 50
 ANSWERS_MIN = 10
 """Status answers of a schedule on average, each of which is compared in all eleven questions."""
 QUICK = (
-    *("M1", "M2", "M3", "M4", "M5", "M6", "M7", "M9", "M11", "M12", "M17", "M22", "M33", "M34", "M36", "M38"),
-    *(
-        "unverified",
-        "three_tries",
-        "unlinked",
-        "uncounted",
-        "newest",
-        "greedy",
-        "hasty",
-        "insistent",
-        "regretful",
-        "fragile",
-        "untimely",
-        "tiresome",
-        "sweeping",
-        "contagious",
-        "lonely",
-        "unsuspecting",
-        "secretive",
-        "possessive",
-    ),
-    *("credulous", "unmarked", "lavish", "halfway"),
+    "sends_before_the_commit",
+    "takes_a_timeout_for_a_failure",
+    "takes_an_error_after_the_body_for_a_refusal",
+    "takes_an_unreadable_answer_for_success",
+    "queues_what_is_unknown",
+    "waits_for_no_quiescence",
+    "forgets_the_way_to_the_server",
+    "remembers_the_last_attempt_only",
+    "commits_under_any_epoch",
+    "claims_under_the_same_epoch",
+    "believes_the_wall_clock",
+    "believes_a_journal_that_went_back",
+    "keys_without_the_site",
+    "keys_by_whoever_proposes",
+    "locks_each_step_against_its_own_saga",
+    "numbers_repetitions_by_count",
+    "unverified",
+    "three_tries",
+    "unlinked",
+    "uncounted",
+    "newest",
+    "greedy",
+    "hasty",
+    "insistent",
+    "regretful",
+    "fragile",
+    "untimely",
+    "tiresome",
+    "sweeping",
+    "contagious",
+    "lonely",
+    "unsuspecting",
+    "secretive",
+    "possessive",
+    "credulous",
+    "unmarked",
+    "lavish",
+    "halfway",
 )
 """The mutants that are noticed at once; `python -m tests.soak mutants` hunts all of them."""
 TRACES = (
@@ -266,7 +282,7 @@ def test_schedules_are_split_across_scenario_kinds_and_most_are_mixed() -> None:
 def test_violation_report_has_a_replay_command_and_a_minimal_scenario(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    MUTANTS["M2"].breaks(monkeypatch)
+    MUTANTS["takes_a_timeout_for_a_failure"].breaks(monkeypatch)
     found = next(found for seed in range(100) for found in run_seeds(seed, 1, WorldKind.FOCUS).failed)
     said = "\n".join(report_lines(run_all_schedules(1, found.seed, world=WorldKind.FOCUS), found.seed))
     assert f"remit simulate --seeds 1 --first-seed {found.seed} --world focus" in said
