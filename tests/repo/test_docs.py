@@ -82,6 +82,20 @@ def test_links_and_source_paths_exist(document):
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
+def test_the_package_map_names_real_folders_and_every_package_of_the_server_and_the_engine():
+    (package_map,) = re.findall(
+        r"^```text\n(.*?)^```", text("docs/explanations/architecture.md"), re.MULTILINE | re.DOTALL
+    )
+    parents, folders = [ROOT], set()
+    for indent, name in re.findall(r"^( *)(\w+)/ ", package_map, re.MULTILINE):
+        depth = len(indent) // 2
+        parents[depth + 1 :] = [parents[depth] / name]
+        folders.add(parents[-1])
+    assert [folder for folder in folders if not folder.is_dir()] == []
+    packages = {path.parent for top in ("server", "execution") for path in (ROOT / top).glob("*/__init__.py")}
+    assert packages - folders == set()
+
+
 def test_manual_index_links_every_page():
     pages = [page.removeprefix("docs/") for page in documents() if page.count("/") == 2]
     assert [page for page in pages if f"]({page}" not in text("docs/index.md")] == []
