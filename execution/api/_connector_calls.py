@@ -145,12 +145,11 @@ class ConnectorBinding(BoundIntent):
 
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         observe = partial(self._recover, name, operation)
-        complete = partial(self._prepare_completion, name, operation)
         return replace(
             action,
             observe=observe,
             verify=_accept,
-            complete=None if self.operation.complete is None else complete,
+            complete=partial(self._prepare_completion, name, operation),
             read_state=_no_readings,
             looks_first=False,
             rechecked=False,
@@ -255,7 +254,8 @@ class ConnectorBinding(BoundIntent):
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
     ) -> Prepared:
         """The fence asks for no approval of this request, so it runs only the connector's `complete`."""
-        assert self.operation.complete is not None
+        if self.operation.complete is None:  # an earlier release would have run `apply` here
+            raise Unprepared(FailureClass.PERMANENT, "incomplete")
         completion = replace(operation, action=partial(run_completion, self.operation.complete, self._call_user_code))
         return await super().prepare(name, completion, (), ports, _as_resend(context))
 
@@ -332,6 +332,8 @@ class ConnectorBinding(BoundIntent):
             return await self._compare_after_restore(found, ports, context)
         if isinstance(found, Foreign):
             return _ask_operator(STATE_UNCLEAR, found.message)
+        if isinstance(found, Present) and self.operation.complete is None:
+            return replace(found, mendable=False)
         return found
 
     async def _look_up_partial(
@@ -344,7 +346,7 @@ class ConnectorBinding(BoundIntent):
         is_complete = isinstance(found, Present) and not found.mendable
         receipt = as_completed(Result.of(known)).receipt() if is_complete else known
         sealed = seal_receipt(receipt, context.params) if SEALED in context.params else receipt
-        return Present(receipt=sealed, mendable=not is_complete)
+        return Present(receipt=sealed, mendable=not is_complete and self.operation.complete is not None)
 
     async def _compare_after_restore(self, found: Absent | Foreign, ports: Ports, context: StepContext) -> LookupResult:
         """A write counts as not run only if its lookup finds nothing and its objects are still as previewed."""
