@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+from asyncio import get_running_loop
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -26,16 +26,17 @@ class TimeLimit:
 
     def __init__(self, limit_s: float) -> None:
         self.limit_s = limit_s
-        self._ends_at_s = time.monotonic() + limit_s
+        self._now_s = get_running_loop().time
+        self._ends_at_s = self._now_s() + limit_s
         self._first_row_at_s = 0.0
 
     def require_pace(self, read: int, rows: int) -> None:
         """Call this for each row that is read. Raises Rejected once all `rows` clearly cannot be read in time."""
         if read == 1:
-            self._first_row_at_s = time.monotonic()
+            self._first_row_at_s = self._now_s()
         if read % _ROWS_PER_CHECK:
             return
-        now_s = time.monotonic()
+        now_s = self._now_s()
         measured_s = now_s - self._first_row_at_s
         if measured_s < self.limit_s * _MEASURING_SHARE:
             return

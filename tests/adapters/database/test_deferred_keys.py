@@ -55,7 +55,7 @@ async def test_a_later_statement_can_repair_the_reference(db):
         (ADD_BOOK, "UPDATE book SET author_id = 3 WHERE id = 12"),
         (("INSERT INTO book (id, sequel_of) VALUES (12, 13), (13, 12)", 2),),
     ):
-        await writer.round_trip(*statements)
+        assert (await writer.round_trip(*statements)).preview.changes.is_complete, statements
 
 
 async def test_an_undo_that_would_leave_a_reference_dangling_is_refused(db):

@@ -18,7 +18,7 @@ BACKFILL = ("UPDATE big SET domain = 'x' WHERE domain IS NULL", 22_500)
 async def test_rows_that_arrive_too_slowly_are_given_up_early_with_a_batch_size(any_db, monkeypatch):
     writer = Writer(any_db, SCHEMA)
     seconds = count(step=2)
-    monkeypatch.setattr(time_limit, "time", SimpleNamespace(monotonic=lambda: next(seconds)))
+    monkeypatch.setattr(time_limit, "get_running_loop", lambda: SimpleNamespace(time=lambda: next(seconds)))
     error = await writer.refused(writer.propose(BACKFILL))
     assert error.code == "too_large_to_preview"
     assert all(part in error.message for part in ("too large", "22,500 rows", "primary key", "about 1,000 rows"))

@@ -109,7 +109,7 @@ async def test_a_revoked_undo_does_not_create_its_object_again(desk, shop, proxy
     assert (await desk.asks("revoke", "agent", "writer", "--reason", "test")).code == 0
     await worker.restart_once_killed()
     async with asyncio.timeout(60):
-        while not (await desk.asks("status", waiting["command_id"])).document["done"]:  # noqa: ASYNC110
+        while not (await desk.asks("status", waiting["command_id"])).document["done"]:  # noqa: ASYNC110 (a process)
             await asyncio.sleep(0.2)
     writes = [each.line.split()[0] for each in proxy.seen if each.fault]
     assert (writes, shop.get("deployments", "web")) == (["POST", "PATCH"], None)
