@@ -30,7 +30,7 @@ from execution.store.opening import (
 )
 
 SCRIPTS: Final = Path(__file__).with_name("migrations")
-_FIRST_MISSING_TABLE: Final = {"0013": "reads", "0014": "rule_totals", "0015": "ended_counts"}
+_FIRST_MISSING_TABLE: Final = {"0013": "reads", "0014": "rule_totals", "0015": "ended_counts", "0016": "notices"}
 """For each older schema that a release can have moved to PostgreSQL, a table that the next migration adds."""
 
 

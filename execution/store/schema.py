@@ -570,3 +570,74 @@ READS: Final = Table(
     Index("ix_reads_content", "created_at_ms", **_where("arguments IS NOT NULL")),
 )
 """Reads of external systems (`execution.store._reads.reads`). They are outside the hash chains."""
+
+ACCESS_CHANGES: Final = Table(
+    "access_changes",
+    METADATA,
+    Column("change_id", Text, primary_key=True),
+    *map(_text, ("by", "action", "subject", "details", "reason")),
+    _int("at_ms"),
+    Index("ix_access_changes_at", "at_ms"),
+)
+"""The audit trail of people, passkeys and rights (`execution.store._access.changes`)."""
+
+KNOWN_ACCESS: Final = Table(
+    "known_access",
+    METADATA,
+    *map(_text, ("subject", "setting", "value")),
+    _int("at_ms"),
+    PrimaryKeyConstraint("subject", "setting"),
+)
+"""The configured access as the audit trail last saw it. It only reveals changes, and grants nothing."""
+
+REMOVED_PEOPLE: Final = Table(
+    "removed_people", METADATA, Column("removal_id", Text, primary_key=True), _text("name"), _int("at_ms")
+)
+
+REMOVED_IDENTITIES: Final = Table(
+    "removed_identities",
+    METADATA,
+    *map(_text, ("removal_id", "kind", "value")),
+    PrimaryKeyConstraint("removal_id", "kind", "value"),
+)
+"""The aliases and decisions that were a removed person's."""
+
+COMMAND_PEOPLE: Final = Table(
+    "command_people",
+    METADATA,
+    Column("root_id", Text, primary_key=True),
+    _text("person"),
+    Index("ix_command_people_person", "person"),
+)
+"""Whose agent proposed a command, for searches. Approvals use the name in its parameters, which are hashed."""
+
+NOTICES: Final = Table(
+    "notices",
+    METADATA,
+    Column("notice_id", COUNTER, primary_key=True, autoincrement=True),
+    *map(_text, ("kind", "subject", "text", "advice", "decision_id")),
+    _int("at_ms"),
+    Column("is_alerted", Boolean, nullable=False),
+)
+
+TOOL_MODES: Final = Table(
+    "tool_modes", METADATA, *map(_text, ("server", "call", "mode")), PrimaryKeyConstraint("server", "call")
+)
+
+SERVER_CHECKS: Final = Table(
+    "server_checks",
+    METADATA,
+    *map(_text, ("server", "place", "code", "tools")),
+    _int("at_ms"),
+    PrimaryKeyConstraint("server", "place"),
+)
+
+NAME_INDEX: Final = Table(
+    "name_index",
+    METADATA,
+    *map(_text, ("entry", "document", "command_id")),
+    _int("at_ms"),
+    PrimaryKeyConstraint("entry", "document"),
+    Index("ix_name_index_document", "document"),
+)
+"""From the names of changed objects to their commands (`execution.store._objects.name_index`)."""

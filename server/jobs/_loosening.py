@@ -55,15 +55,14 @@ class ModeWatch:
         removed = dict.fromkeys(before, "off")
         modes = removed | {call: tool.mode for call, tool in tools.items()}
         if modes != before:
-            loosening_log.save_modes(conn, known | {server: modes}, now_ms)
+            loosening_log.save_modes(conn, known | {server: modes})
 
 
-async def loosening_alerts(at: Installation, now_ms: int) -> list[Alert]:
+async def loosening_alerts(at: Installation) -> list[Alert]:
     """Return one alert for the notices that no worker has sent yet, and record them as sent."""
     if all(each.is_alerted for each in await at.store.read(loosening_log.load)):
         return []
-    claim = partial(loosening_log.claim_unalerted, now_ms=now_ms)
-    notices = await at.store.transact(claim, locks=loosening_log.LOCKS)
+    notices = await at.store.transact(loosening_log.claim_unalerted, locks=loosening_log.LOCKS)
     changes = "a change lets" if len(notices) == 1 else f"{len(notices)} changes let"
     lines = tuple(f"{each.text} {each.advice}" for each in notices)
     return [Alert(kind=KIND, summary=f"{changes} agents do more", lines=lines)] if notices else []

@@ -107,7 +107,7 @@ async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     due = await at.store.read(partial(_due_topics, at.config.settings, now_ms))
     found = [await _claim_alert(at, each, now_ms) for each in due]
     found += await outage_alerts(at.store, at.catalog, now_ms)
-    found += await loosening_alerts(at, now_ms)
+    found += await loosening_alerts(at)
     return tuple(alert for alert in found if alert is not None)
 
 

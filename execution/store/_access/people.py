@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-import json
+from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, insert, select
 
+from execution.core._reviews.verdicts import PERSON
 from execution.core.events import canonical
 from execution.store import schema
+from execution.store._access import changes
 from execution.store._access.authority import StoredDecision
 from execution.store._commands import acts
 from execution.store._commands.registry import ROOTS, UNFINISHED, C
 
 REMOVE: Final = "people remove"
 _SUBJECT: Final = "people"
-"""All removals share a subject, because acts are indexed by it."""
+_ALIAS: Final = "alias"
+_DECISION: Final = "decision"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,25 +33,47 @@ class Removal:
 
 
 def record_removal(conn: Connection, act_id: str, removal: Removal, *, by: str, administrator: str = "") -> None:
-    """Store a removal among the operators' actions, with the administrator who made it if that is known."""
+    """Store a removal and add it to the audit trail, with the administrator who made it if that is known."""
     details = {"name": removal.name, "aliases": list(removal.aliases), "decisions": list(removal.decisions)}
     if administrator:
         details["administrator"] = administrator
     what = canonical(details)
     act = acts.OperatorAct(act_id=act_id, verb=REMOVE, subject=_SUBJECT, by=by, at_ms=removal.at_ms, what=what)
     acts.record(conn, act)
+    author = PERSON + administrator if administrator else by
+    changes.record(
+        conn,
+        changes.AccessChange(change_id=act_id, by=author, action=REMOVE, subject=removal.name, at_ms=removal.at_ms),
+    )
+    conn.execute(insert(schema.REMOVED_PEOPLE).values(removal_id=act_id, name=removal.name, at_ms=removal.at_ms))
+    for kind, values in ((_ALIAS, removal.aliases), (_DECISION, removal.decisions)):
+        for value in set(values):
+            conn.execute(insert(schema.REMOVED_IDENTITIES).values(removal_id=act_id, kind=kind, value=value))
 
 
 def removals(conn: Connection) -> list[Removal]:
     """Return all removals, oldest first."""
-    act = schema.ACTS.c
-    query = select(act.at_ms, act.what).where(act.subject == _SUBJECT, act.verb == REMOVE)
-    return [_parse_removal(at_ms, what) for at_ms, what in sorted(conn.execute(query))]
+    removed = conn.execute(select(schema.REMOVED_PEOPLE).order_by(schema.REMOVED_PEOPLE.c.at_ms)).all()
+    if not removed:
+        return []
+    identities = defaultdict(list)
+    for identity in conn.execute(select(schema.REMOVED_IDENTITIES)):
+        identities[identity.removal_id, identity.kind].append(identity.value)
+    return [
+        Removal(
+            name=row.name,
+            at_ms=row.at_ms,
+            aliases=tuple(sorted(identities[row.removal_id, _ALIAS])),
+            decisions=tuple(sorted(identities[row.removal_id, _DECISION])),
+        )
+        for row in removed
+    ]
 
 
-def _parse_removal(at_ms: int, text: str) -> Removal:
-    what = json.loads(text)
-    return Removal(name=what["name"], at_ms=at_ms, aliases=tuple(what["aliases"]), decisions=tuple(what["decisions"]))
+def has_commands(conn: Connection, name: str) -> bool:
+    """Whether an agent of this person has proposed anything on a shared server."""
+    table = schema.COMMAND_PEOPLE.c
+    return conn.scalar(select(table.root_id).where(table.person == name).limit(1)) is not None
 
 
 def all_decisions(conn: Connection, tenant: str) -> list[StoredDecision]:

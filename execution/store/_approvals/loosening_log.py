@@ -1,23 +1,20 @@
 """Records the changes that let an agent act with fewer approvals, for the console and for alerts.
 
-The notices are one document in the table of periodic jobs. Writers need `LOCKS`, or a transaction that runs alone.
+Writers need `LOCKS`, or a transaction that runs alone.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
-from typing import Any, Final
+from dataclasses import asdict, dataclass, fields
+from typing import Final
 
-from execution.core.events import canonical
-from execution.store._fleet import periodic_jobs
+from sqlalchemy import delete, insert, select, update
+
 from execution.store.connection import Connection
+from execution.store.schema import NOTICES, TOOL_MODES
 
 NOTICES_MAX: Final = 200
 LOCKS: Final = ("loosening",)
-_NOTICES: Final = "loosening"
-_MODES: Final = "tool_modes"
 Modes = dict[str, dict[str, str]]
 """The mode of each call, by server."""
 
@@ -40,40 +37,37 @@ class Loosening:
 
 def load(conn: Connection) -> list[Loosening]:
     """Return the notices, oldest first."""
-    return [Loosening(**each) for each in _load_document(conn, _NOTICES).get("notices", ())]
+    wanted = select(*(NOTICES.c[each.name] for each in fields(Loosening))).order_by(NOTICES.c.notice_id)
+    return [Loosening(**row._mapping) for row in conn.execute(wanted)]
 
 
 def add(conn: Connection, notice: Loosening) -> None:
-    """Record a notice. The oldest ones make room for it."""
-    _save(conn, [*load(conn), notice][-NOTICES_MAX:], notice.at_ms)
+    """Record a notice. The oldest ones make room for it, once their alerts were sent."""
+    conn.execute(insert(NOTICES).values(asdict(notice)))
+    newest = select(NOTICES.c.notice_id).order_by(NOTICES.c.notice_id.desc()).limit(NOTICES_MAX)
+    conn.execute(delete(NOTICES).where(NOTICES.c.is_alerted, NOTICES.c.notice_id.not_in(newest)))
 
 
-def claim_unalerted(conn: Connection, now_ms: int) -> list[Loosening]:
+def claim_unalerted(conn: Connection) -> list[Loosening]:
     """Return the notices for which no alert was sent, and record that one is."""
-    notices = load(conn)
-    _save(conn, [replace(each, is_alerted=True) for each in notices], now_ms)
-    return [each for each in notices if not each.is_alerted]
+    unalerted = [each for each in load(conn) if not each.is_alerted]
+    conn.execute(update(NOTICES).where(~NOTICES.c.is_alerted).values(is_alerted=True))
+    return unalerted
 
 
 def load_modes(conn: Connection) -> Modes:
     """Return the modes that a worker last saw, including those of servers that were removed since."""
-    return _load_document(conn, _MODES)
+    modes: Modes = {}
+    for row in conn.execute(select(TOOL_MODES)):
+        modes.setdefault(row.server, {})[row.call] = row.mode
+    return modes
 
 
-def save_modes(conn: Connection, modes: Modes, now_ms: int) -> None:
+def save_modes(conn: Connection, modes: Modes) -> None:
     """Replace the modes."""
-    _save_document(conn, _MODES, modes, now_ms)
-
-
-def _save(conn: Connection, notices: Sequence[Loosening], now_ms: int) -> None:
-    _save_document(conn, _NOTICES, {"notices": [asdict(each) for each in notices]}, now_ms)
-
-
-def _load_document(conn: Connection, name: str) -> dict[str, Any]:
-    row = periodic_jobs.last_run(conn, name)
-    return {} if row is None else dict(json.loads(row.result))
-
-
-def _save_document(conn: Connection, name: str, document: Mapping[str, Any], now_ms: int) -> None:
-    periodic_jobs.record_running(conn, name, now_ms=now_ms)
-    periodic_jobs.finish_run(conn, name, now_ms=now_ms, result=canonical(document))
+    conn.execute(delete(TOOL_MODES))
+    rows = [
+        {"server": server, "call": call, "mode": mode} for server, its in modes.items() for call, mode in its.items()
+    ]
+    if rows:
+        conn.execute(insert(TOOL_MODES), rows)

@@ -78,4 +78,4 @@ def index_owner(sha256: str) -> str:
 
 def delete_index_entries(conn: Connection, sha256: str) -> None:
     """Remove the command that this document belongs to from the index of names."""
-    conn.execute(delete(schema.ATTACHMENTS).where(_T.sha256 == index_owner(sha256)))
+    conn.execute(delete(schema.NAME_INDEX).where(schema.NAME_INDEX.c.document == index_owner(sha256)))

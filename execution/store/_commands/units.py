@@ -19,6 +19,7 @@ from sqlalchemy import Connection, select
 from sqlalchemy.exc import IntegrityError
 
 from capabilities.scope import still_permits
+from execution.core._person import person_of
 from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.core.unit_of_work import CommitUnit, Fence
@@ -247,6 +248,7 @@ def _write_units(
     writes = [
         *_guarded_updates(conn, sql, units),
         (sql.insert_command, [command.values(row) for unit in units for row in unit.new_commands]),
+        (sql.insert_command_person, list(_people_of_new_roots(units))),
         (sql.insert_event, [rows.event_values(event) for unit in units for event in unit.events]),
         (sql.insert_attempt, [attempt.values(new) for unit in units for new in unit.new_attempts]),
         (sql.update_attempt, [(*attempt.changes(a), a.attempt_id) for unit in units for a in unit.attempts]),
@@ -263,6 +265,13 @@ def _write_units(
     for unit in units:
         for attachment in unit.attachments:
             attachments.put_attachment(conn, unit.root_id, attachment, unit.now_ms)
+
+
+def _people_of_new_roots(units: Sequence[CommitUnit]) -> Iterator[rows.Values]:
+    for unit in units:
+        for row in unit.new_commands:
+            if row.parent_id is None and (person := person_of(row)):
+                yield row.command_id, person
 
 
 def _guarded_updates(

@@ -1,6 +1,6 @@
 """Records the latest check of each wrapped server, for the processes that have no credentials to make one.
 
-The results are one document in the table of periodic jobs. Writers need `LOCKS`.
+Writers need `LOCKS`.
 """
 
 from __future__ import annotations
@@ -10,12 +10,14 @@ from collections.abc import Collection
 from dataclasses import asdict, dataclass
 from typing import Final
 
+from sqlalchemy import and_, delete, insert, or_, select
+
 from execution.core.events import canonical
-from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
+from execution.store.schema import SERVER_CHECKS
 
 LOCKS: Final = ("server checks",)
-_NAME: Final = "server_checks"
+_T: Final = SERVER_CHECKS.c
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,14 +33,13 @@ class ServerCheck:
 
 def load(conn: Connection) -> list[ServerCheck]:
     """Return the latest check of each server and place."""
-    row = periodic_jobs.last_run(conn, _NAME)
-    stored = json.loads(row.result).get("checks", ()) if row else ()
-    return [ServerCheck(**{**each, "tools": tuple(each["tools"])}) for each in stored]
+    rows = conn.execute(select(SERVER_CHECKS).order_by(_T.server, _T.place))
+    return [ServerCheck(**{**row._mapping, "tools": tuple(json.loads(row.tools))}) for row in rows]
 
 
 def save(conn: Connection, check: ServerCheck, servers: Collection[str]) -> None:
     """Replace the check of that server and place, and drop those of servers that are not among `servers`."""
-    others = [each for each in load(conn) if (each.server, each.place) != (check.server, check.place)]
-    checks = [asdict(each) for each in (*others, check) if each.server in servers]
-    periodic_jobs.record_running(conn, _NAME, now_ms=check.at_ms)
-    periodic_jobs.finish_run(conn, _NAME, now_ms=check.at_ms, result=canonical({"checks": checks}))
+    same = and_(_T.server == check.server, _T.place == check.place)
+    conn.execute(delete(SERVER_CHECKS).where(or_(same, _T.server.not_in(sorted(servers)))))
+    if check.server in servers:
+        conn.execute(insert(SERVER_CHECKS).values(asdict(check) | {"tools": canonical(list(check.tools))}))

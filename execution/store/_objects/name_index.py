@@ -1,8 +1,7 @@
 """An index from the names of changed objects to the commands that wrote them.
 
-An entry is a row of `attachments`, whose two indexes serve both lookups that are needed. `root_id` holds the hash of a
-name followed by a `Write.position`, so the newest writes of a name are one range of the primary key. `sha256` refers to
-the command's erasable document, so erasure finds its entries. Neither value can be that of a real attachment.
+`entry` holds the hash of a name followed by a `Write.position`, so the newest writes of a name are one range of the
+primary key. `document` refers to the command's erasable document, so erasure finds its entries.
 """
 
 from __future__ import annotations
@@ -21,8 +20,7 @@ from execution.store._sql.statements import insert_missing
 LOCKS: Final = ("name index",)
 NEWEST: Final = "~"
 """Sorts after every position."""
-_KIND: Final = "name"
-_ENTRY: Final = schema.ATTACHMENTS.c
+_ENTRY: Final = schema.NAME_INDEX.c
 _ATTEMPT: Final = schema.ATTEMPTS.c
 
 
@@ -82,16 +80,16 @@ def add(conn: Connection, tenant: str, write: Write, names: Collection[str], doc
     if document is not None and artifacts.erased_at_ms(conn, document) is not None:
         return
     owner = attachments.index_owner(document or write.command_id)
-    shared = {"sha256": owner, "command_id": write.command_id, "kind": _KIND, "seq": write.at_ms}
-    rows = [{"root_id": _prefix(tenant, name) + write.position, **shared} for name in names]
-    insert_missing(conn, schema.ATTACHMENTS, rows)
+    shared = {"document": owner, "command_id": write.command_id, "at_ms": write.at_ms}
+    rows = [{"entry": _prefix(tenant, name) + write.position, **shared} for name in names]
+    insert_missing(conn, schema.NAME_INDEX, rows)
 
 
 def find(conn: Connection, tenant: str, name: str, before: str, limit: int) -> list[Write]:
     """Return the newest writes of this name that come before a position."""
     prefix = _prefix(tenant, name)
-    wanted = select(_ENTRY.seq, _ENTRY.command_id).where(_ENTRY.root_id > prefix, _ENTRY.root_id < prefix + before)
-    return [Write(*row) for row in conn.execute(wanted.order_by(_ENTRY.root_id.desc()).limit(limit))]
+    wanted = select(_ENTRY.at_ms, _ENTRY.command_id).where(_ENTRY.entry > prefix, _ENTRY.entry < prefix + before)
+    return [Write(*row) for row in conn.execute(wanted.order_by(_ENTRY.entry.desc()).limit(limit))]
 
 
 def _prefix(tenant: str, name: str) -> str:

@@ -105,6 +105,7 @@ class CompiledStatements:
         )
         self.touch_artifact = self._compile_artifact_timestamp_update()
         self.upsert_attachment = self._compile_upsert(schema.ATTACHMENTS, lambda old, new: {"seq": new.seq})
+        self.insert_command_person = self._compile_insert(schema.COMMAND_PEOPLE, ("root_id", "person"))
         self.insert_grant = self._compile_insert(schema.GRANTS, tuple(schema.GRANTS.columns.keys()))
         self.count_token_use = self._compile_upsert(
             schema.TOKEN_USES,

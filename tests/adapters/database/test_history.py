@@ -44,7 +44,7 @@ def stored_bytes(desk):
 
 
 async def index_entries(at):
-    count = select(func.count()).where(schema.ATTACHMENTS.c.kind == "name")
+    count = select(func.count()).select_from(schema.NAME_INDEX)
     return await at.store.read(lambda conn: conn.scalar(count))
 
 

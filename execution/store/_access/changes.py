@@ -1,0 +1,64 @@
+"""The audit trail of changes to people, passkeys and rights, and the access with which the next change is compared."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from typing import Final
+
+from sqlalchemy import Connection, delete, func, insert, select
+
+from execution.store.schema import ACCESS_CHANGES, KNOWN_ACCESS
+
+LOCKS: Final = ("access changes",)
+"""Needed to compare and replace the known access."""
+Access = dict[str, dict[str, str]]
+"""The value of each setting, by subject."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AccessChange:
+    """One change.
+
+    by: who made it, such as `operator:ann`. action: its kind, such as `passkey add`. subject: the person, agent or
+    section of the configuration that it is about. details: what changed, in words.
+    """
+
+    change_id: str
+    by: str
+    action: str
+    subject: str
+    details: str = ""
+    reason: str = ""
+    at_ms: int
+
+
+def record(conn: Connection, change: AccessChange) -> None:
+    """Add a change to the audit trail."""
+    conn.execute(insert(ACCESS_CHANGES).values(asdict(change)))
+
+
+def recent(conn: Connection, limit: int) -> list[AccessChange]:
+    """Return the latest changes, newest first."""
+    newest = select(ACCESS_CHANGES).order_by(ACCESS_CHANGES.c.at_ms.desc(), ACCESS_CHANGES.c.change_id.desc())
+    return [AccessChange(**row._mapping) for row in conn.execute(newest.limit(limit))]
+
+
+def load_known(conn: Connection) -> Access:
+    """Return the access that was last recorded. It is empty before the first record."""
+    known: Access = {}
+    for row in conn.execute(select(KNOWN_ACCESS)):
+        known.setdefault(row.subject, {})[row.setting] = row.value
+    return known
+
+
+def known_at_ms(conn: Connection, subject: str) -> int:
+    """Return when the subject's access was last recorded, or 0."""
+    return conn.scalar(select(func.max(KNOWN_ACCESS.c.at_ms)).where(KNOWN_ACCESS.c.subject == subject)) or 0
+
+
+def save_known(conn: Connection, subject: str, settings: Mapping[str, str], now_ms: int) -> None:
+    """Replace a subject's settings. Without any, the subject is forgotten."""
+    conn.execute(delete(KNOWN_ACCESS).where(KNOWN_ACCESS.c.subject == subject))
+    for setting, value in settings.items():
+        conn.execute(insert(KNOWN_ACCESS).values(subject=subject, setting=setting, value=value, at_ms=now_ms))
