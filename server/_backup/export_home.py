@@ -12,7 +12,7 @@ from typing import Any, Final
 from adapters.upstream import sign_ins
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server._access.tokens import connector_secret_file
-from server.configuration._url_passwords import has_password
+from server.configuration._urls import has_password
 from server.configuration.home_role import MANIFEST_NAME
 from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
 from server.exits import CommandFailed

@@ -15,7 +15,7 @@ from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
 from server._connections.journal import mark_postgresql
 from server.app import open_installation
-from server.configuration._url_passwords import has_password
+from server.configuration._urls import has_password
 from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
 from server.configuration.settings import DatabaseSection
 from server.exits import CommandFailed, ExitCode

@@ -33,7 +33,7 @@ from execution.store._drivers.engine import display_name
 from execution.store.errors import StoreError, StoreUnusable
 from execution.store.opening import open_store
 from server._connections.database_clock import journal_clock
-from server.configuration._url_passwords import has_password
+from server.configuration._urls import has_password
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, read_database_url
 from server.configuration.settings import DatabaseSection
 from server.intents.sharing import ensure_key

@@ -17,7 +17,7 @@ from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
 from server.configuration._sso_sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
-from server.configuration._url_passwords import has_password
+from server.configuration._urls import has_password
 from server.configuration.listeners import (
     ConfigSection,
     ConnectorsSection,

@@ -15,7 +15,7 @@ from pydantic import ValidationError
 
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import InvalidTimestamp, zone_named
-from server.configuration._url_passwords import contains_url_with_password
+from server.configuration._urls import contains_url_with_password
 from server.configuration._urls import is_safe_url as is_safe_url
 from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
 from server.configuration.policy import places_lacking_approvers

@@ -41,7 +41,7 @@ from execution.store._maintenance.diagnostics import SQLITE_VERSION
 from execution.store.connection import Connection
 from execution.views.titles import TITLE_FIELD
 from server.agent_api.results import format_time, full_status
-from server.configuration._url_passwords import hide_url_passwords
+from server.configuration._urls import hide_url_passwords
 from server.configuration.loader import Config, ConfigError, ConfigSecret
 from server.doctor import run_checks
 from server.installation import Installation
