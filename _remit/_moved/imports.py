@@ -224,6 +224,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing.saga: as publish_article",
         "execution.sagas.withdrawal.saga: as withdraw_article",
     ),
+    "server.jobs.digest": ("capabilities.issuer:RiskClass", "server.configuration.policy:lowest_risk_minimum"),
     "server.observability.logs": (
         "server.configuration.loader:ConfigError",
         "server.configuration.loader:ConfigSecret",

@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
-from capabilities.issuer import RiskClass
 from execution.core._calls.undo import undoes
 from execution.core._person import agent_with_person, person_of, requester_of
 from execution.core._plans.groups import is_group
@@ -36,11 +35,11 @@ from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, held_back_by
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.text.timestamps import format_timestamp
-from server.configuration.policy import lowest_risk_minimum
 from server.configuration.settings import Settings
 from server.installation import Installation
 from server.jobs import schedule
 from server.jobs._loosening import ModeWatch, loosening_alerts
+from server.jobs._pending_groups import ALIKE_SHOWN, suggested_command
 from server.jobs.outages import outage_alerts
 from server.jobs.waiting import describe_change
 
@@ -59,8 +58,6 @@ _JOURNAL_BACK_ALERT: Final = Alert(kind="journal.available", summary="the journa
 PAGES_MAX: Final = 5
 """Teams shows six buttons, and one of them opens the overview."""
 TOKENS_MAX: Final = 50
-ALIKE_SHOWN: Final = 3
-"""How many similar commands are listed individually, so that a flood cannot hide the others."""
 
 log = logging.getLogger("remit.attention")
 
@@ -229,18 +226,6 @@ def _system_name(root: Command) -> str:
     if root.object_kind == ARTICLE:
         return root.site
     return root.object_kind if root.site == "default" else f"{root.object_kind} ({root.site})"
-
-
-def suggested_command(group: PendingGroup, settings: Settings) -> str:
-    """Return the command that handles this group. Bulk approval is suggested only where it is allowed."""
-    if group.asked != APPROVAL:
-        return f"`remit review ls --kind {group.asked}`"
-    if group.count == 1:
-        return f"`remit approve {group.example}`"
-    low = {group.risk, lowest_risk_minimum(settings, (group.site,)).risk} == {RiskClass.LOW}
-    if low and not group.several:
-        return f"`remit approve --many --decision {group.decision_id}`"
-    return f"`remit approve {group.example}` (one at a time)"
 
 
 def _replayed_tokens_alert(

@@ -23,7 +23,7 @@ from server.agent_api.results import format_time
 from server.cli.options import distinct_values, with_home
 from server.cli.output import render_table, text_line
 from server.exits import CommandFailed, ExitCode
-from server.jobs.digest import ALIKE_SHOWN, suggested_command
+from server.jobs._pending_groups import ALIKE_SHOWN, suggested_command
 
 if TYPE_CHECKING:
     from execution.proposal import CommandView
