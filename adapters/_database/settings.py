@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
+from functools import lru_cache
 from typing import ClassVar, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
@@ -41,6 +42,9 @@ class Settings(BaseModel):
     )
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
+    only: tuple[str, ...] = Field(default=(), description="If set, agents get no other SCHEMA.TABLE.COLUMN.")
+    reasons: tuple[str, ...] = Field(default=(), description="Why setup left a name out. Each is NAME: REASON.")
+    schema_outline: str = Field(default="", description="Digests of names, by which setup recognizes a rename.")
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
     mask_credentials: bool = Field(default=False, description="Mask settings and keys that are named like secrets.")
     unmasked_names: tuple[str, ...] = Field(default=(), description="The settings and keys that are not secrets.")
@@ -89,9 +93,28 @@ class Settings(BaseModel):
 
     def hides(self, *name: str) -> bool:
         """Return whether agents must not see this schema, table or column. SQLite's schema is `main`."""
+        return self.leaves_out(*name) or not self.allows(*name)
+
+    def leaves_out(self, *name: str) -> bool:
+        """Return whether it is hidden whatever the allow list says."""
         location = self.location
         prefixes = {".".join(name[:length]) for length in range(1, len(name) + 1)}
         return location.is_remits(name) or location.is_any_listed(prefixes, self.leave_out)
+
+    def allows(self, *name: str) -> bool:
+        """Return whether the allow list, if there is one, has this column or a column of this table or schema."""
+        if not self.only:
+            return True
+        ignores_case = self.location.ignores_case
+        dotted = ".".join(filter(None, name))
+        return (dotted.lower() if ignores_case else dotted) in _with_prefixes(self.only, ignores_case=ignores_case)
+
+    def reason_for(self, *name: str) -> str:
+        """Return why setup left this out, or the table or schema that it belongs to. It may be unknown."""
+        starts = [f"{'.'.join(name[:length])}: " for length in range(1, len(name) + 1)]
+        return next(
+            (each.removeprefix(start) for start in starts for each in self.reasons if each.startswith(start)), ""
+        )
 
     def masks(self, schema: str, table: str, column: str) -> bool:
         """Return whether reads get a pseudonym of this left-out column, and approvers its value."""
@@ -148,6 +171,12 @@ class Location(Part):
     def label(self, name: str) -> str:
         """Return a dotted name as messages show it."""
         return name if self.has_schemas else name.partition(".")[2]
+
+
+@lru_cache(maxsize=16)
+def _with_prefixes(entries: tuple[str, ...], *, ignores_case: bool) -> frozenset[str]:
+    split = ((entry.lower() if ignores_case else entry).split(".") for entry in entries)
+    return frozenset(".".join(parts[:length]) for parts in split for length in range(1, len(parts) + 1))
 
 
 def quoted(*name: str) -> str:

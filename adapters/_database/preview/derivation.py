@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from adapters._database.preview.indirect_reads import IndirectReads
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
+from adapters._database.privacy.refusals import is_unreadable, why_unreadable
 from adapters._database.privacy.screening import require_screened
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.changes import LEFT_OUT, Identifier, Row, RowChange, Unknown, Value
@@ -114,10 +115,11 @@ class Derivation(ABC):
         values = (each.value for each in (*statement.assignments, *(statement.conflict or OnConflict()).assignments))
         clauses = (statement.ctes, statement.joined, statement.where, statement.order, statement.source, *values)
         names = {name for clause in clauses for name in clause.names}
-        used = [f"{each.label}.{name}" for each in tables for name in each.hidden if self.dialect.name(name) in names]
+        used = [(each, name) for each in tables for name in each.hidden if self.dialect.name(name) in names]
         advice = "A write can use only the tables and columns that the query tool can read."
-        if used:
-            return Rejected("left_out", f"The column {used[0]} is left out, so it cannot be read or tested. {advice}")
+        settings = self.source.session.settings
+        if blamed := [(each, "") for each in tables if is_unreadable(settings, each)] + used:
+            return Rejected("left_out", f"{why_unreadable(settings, *blamed[0])} {advice}")
         return Rejected("left_out", f"{advice} The database said: {message}")
 
     def stream(self, query: str) -> AbstractAsyncContextManager[AsyncIterator[Sequence[Any]]]:

@@ -10,8 +10,10 @@ from typing import ClassVar
 
 from adapters._database.parts import Part
 from adapters._database.privacy.masks import refuse_pseudonyms
+from adapters._database.privacy.refusals import why_unreadable
 from adapters._database.rows.catalog import Column, Name, Table
 from adapters._database.rows.source import RowSource
+from adapters._database.settings import Settings
 from adapters._database.statement.clauses import Malformed, Statement
 from adapters._database.statement.routine_code import references
 from adapters._database.statement.text import Fragment
@@ -88,7 +90,7 @@ async def screen(source: RowSource, sql: str) -> Screened:
     table = mentioned.get((statement.schema, statement.table))
     await _require_safe_functions(checks, statement, mentioned)
     if table is not None:
-        _require_writable(statement, table)
+        _require_writable(source.session.settings, statement, table)
     await checks.compile(statement.sql)
     if table is None:
         raise Rejected("invalid_sql", f"The table {statement.table} does not exist.")
@@ -117,10 +119,10 @@ def require_assignable(table: Table, column: Column, value: Fragment | None, *, 
         raise Rejected("left_out", f"{subject} and identifies the row, so it cannot be changed.")
 
 
-def _require_writable(statement: Statement, table: Table) -> None:
+def _require_writable(settings: Settings, statement: Statement, table: Table) -> None:
     verb = statement.action.upper()
     if not table.visible:
-        raise Rejected("left_out", f"The table {table.label} is left out.")
+        raise Rejected("left_out", why_unreadable(settings, table))
     if table.kind != "table":
         raise Rejected("unsupported_table", f"{table.label} is a {table.kind}. Remit writes only to ordinary tables.")
     if statement.action not in table.rights:

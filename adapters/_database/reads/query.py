@@ -10,6 +10,7 @@ from pydantic import BaseModel, Field
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.privacy.masks import with_pseudonyms
+from adapters._database.reads.denials import explain_denial
 from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
@@ -21,7 +22,6 @@ from remit import Call, Read, Rejected
 
 _SQL_CHARS_MAX: Final = 100_000
 _QUERY_STARTS: Final = ("select", "values", "table", "(", "with", "show")
-_LEFT_OUT: Final = "Some tables and columns are left out. Name the columns instead of *; the schema tool lists them."
 _MASKED: Final = (
     "Masked: {}. Each value is a text pseudonym. Equal values have equal pseudonyms, so joins and groups work, but a "
     "real value or a pattern matches nothing."
@@ -55,6 +55,8 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         return result
     except Rejected as error:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)
+        if not advice and _is_denial(error):
+            advice = await explain_denial(database, sql, error.message)
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
 
 
@@ -63,8 +65,7 @@ async def _read(reader: Reader, session: Session, sql: str, explain: Explain | N
     try:
         return await reader.query(session, sql, explain)
     except Rejected as error:
-        is_denied = error.code == "permission_denied" or "is prohibited" in error.message
-        masked = await with_pseudonyms(session, sql) if is_denied else None
+        masked = await with_pseudonyms(session, sql) if _is_denial(error) else None
         if masked is None:
             raise
     note = _MASKED.format(", ".join(masked.columns))
@@ -76,6 +77,10 @@ async def _read(reader: Reader, session: Session, sql: str, explain: Explain | N
         raise Rejected(error.code, f"{error.message} Left-out columns cannot be read. {note}") from None
 
 
+def _is_denial(error: Rejected) -> bool:
+    return error.code == "permission_denied" or "is prohibited" in error.message
+
+
 def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: bool) -> str:
     with suppress(Rejected):
         text = tokenize(sql, settings.kind)
@@ -83,7 +88,7 @@ def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: boo
             return ONLY_QUERIES
     if error.code == "read_only" or "data-modifying" in error.message:
         return ONLY_QUERIES
-    return _LEFT_OUT if error.code == "permission_denied" and settings.leave_out else ""
+    return ""
 
 
 SQL_READ: Final = Read(

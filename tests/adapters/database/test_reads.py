@@ -102,7 +102,8 @@ async def test_left_out_columns_cannot_be_read_or_compared(db):
     ):
         error = await refusal(client, sql)
         assert error.code == "permission_denied", sql
-        assert "Name the columns" in error.message
+        assert "users.pin is left out" in error.message, sql
+    assert "Name the columns" in (await refusal(client, "SELECT * FROM users")).message
     assert (await query(client, "SELECT a.name FROM users a JOIN users b USING (id)"))["rows"] == [["100% Ann"]]
 
 

@@ -1,0 +1,37 @@
+"""Tells an agent why it cannot read a table or a column, and what an operator can do about that."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Final
+
+from adapters._database.rows.catalog import Table
+from adapters._database.settings import Settings
+
+WRAP: Final = "remit wrap NAME --database URL"
+
+
+def why_unreadable(settings: Settings, table: Table, column: str = "") -> str:
+    """Explain a table without readable columns, or one hidden column."""
+    name = (table.schema, table.name, column) if column else (table.schema, table.name)
+    subject = f"The column {table.label}.{column}" if column else f"The table {table.label}"
+    argument = shlex.quote(settings.location.label(".".join(name)))
+    if not settings.allows(*name):
+        return f"{subject} is not on the allow list. An operator can add it with `{WRAP} --only {argument}`."
+    if not column and not is_unreadable(settings, table):
+        return why_unreadable(settings, table, table.hidden[0])
+    if not settings.hides(*name):
+        return (
+            f"{subject} is not granted to Remit's reader. If a migration added or renamed it, "
+            f"an operator must run `{WRAP}` again."
+        )
+    reason = settings.reason_for(*name)
+    because = f" ({reason})" if reason else ""
+    return f"{subject} is left out{because}. An operator can show it with `{WRAP} --include {argument}`."
+
+
+def is_unreadable(settings: Settings, table: Table) -> bool:
+    """Return whether the table is closed as a whole, and not just each of its columns."""
+    is_left_out = settings.hides(table.schema, table.name)
+    has_left_out_column = any(settings.hides(table.schema, table.name, column) for column in table.columns)
+    return is_left_out or not (table.visible or has_left_out_column)

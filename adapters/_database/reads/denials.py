@@ -1,0 +1,59 @@
+"""Finds the tables and columns for which the database denied a read. Its own message often names no column."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from adapters._database.connection.client import Database
+from adapters._database.privacy.refusals import is_unreadable, why_unreadable
+from adapters._database.rows.catalog import Table
+from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.source import open_catalog
+from adapters._database.settings import Settings
+from adapters._database.statement.text import Fragment, fold, tokenize
+from remit import Rejected, Unavailable
+
+_EXPLAINED_MAX: Final = 3
+_PROHIBITED: Final = re.compile(r"access to (?:main\.)?(.+)\.(.+) is prohibited")
+"""It names the column behind a view."""
+_BEFORE_ALL_COLUMNS: Final = ("select", "distinct", "all", ",", ".")
+_NAME_THE_COLUMNS: Final = "Name the columns that you need instead of * or a whole row; the schema tool lists them."
+
+
+async def explain_denial(database: Database, sql: str, message: str) -> str:
+    """Return sentences about what the statement may not read. They are empty if the catalog does not tell."""
+    try:
+        text = tokenize(sql, database.settings.kind)
+        names = text.qualified_names()
+        if prohibited := _PROHIBITED.search(message):
+            names |= {("", fold(name)) for name in prohibited.groups()}
+        catalog = await open_catalog(database)
+        async with database.reading() as session:
+            found = await catalog.resolve(session, names)
+            own = {name for name in found.values() if name[0] not in Dialect.of(text.kind).system_schemas}
+            tables = [await catalog.table(session, name) for name in sorted(own)]
+    except (Rejected, Unavailable):
+        return ""
+    return _explanation(database.settings, tables, {name.lower() for _, name in names}, text)
+
+
+def _explanation(settings: Settings, tables: Sequence[Table], names: set[str], text: Fragment) -> str:
+    """Blame what the statement names. Without that, it reaches the columns through `*` or a whole row."""
+    closed = [table for table in tables if is_unreadable(settings, table)]
+    hidden = [(table, column) for table in tables if table not in closed for column in table.hidden]
+    named = [(table, "") for table in closed] + [each for each in hidden if each[1].lower() in names]
+    blamed = named or hidden
+    sentences = [why_unreadable(settings, table, column) for table, column in blamed[:_EXPLAINED_MAX]]
+    if len(blamed) > _EXPLAINED_MAX:
+        sentences.append(f"{len(blamed) - _EXPLAINED_MAX} more cannot be read.")
+    has_left_out = any(settings.hides(table.schema, table.name, column) for table, column in hidden)
+    if has_left_out and not closed and (not named or selects_all_columns(text)):
+        sentences.append(_NAME_THE_COLUMNS)
+    return " ".join(sentences)
+
+
+def selects_all_columns(text: Fragment) -> bool:
+    """Return whether a select list has `*`."""
+    return any(text.at(index) == "*" and text.at(index - 1) in _BEFORE_ALL_COLUMNS for index in range(len(text)))
