@@ -31,6 +31,7 @@ from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
 from server.installation import Installation, throttle_rules
+from server.jobs._access_watch import record_waiting_edits
 from server.jobs.restore_check import RestoreCheck
 from server.machine import SystemClock, SystemJitter, UlidGenerator, new_secret
 
@@ -60,7 +61,9 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
     async with _open_installation(config, _establish_identity, skip_invalid_intents) as at:
         check = RestoreCheck(config, at.store, at.clock, at.ids)
         async with check.repeating() if config.uses_postgresql else nullcontext():
+            await record_waiting_edits(at)
             yield at
+            await record_waiting_edits(at)
 
 
 @asynccontextmanager

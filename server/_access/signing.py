@@ -26,6 +26,7 @@ from execution.store._commands.acts import OperatorAct, newest_ms, operator_of, 
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server._access.own_agents import check_agent_name
+from server._history.activity import change_json, recent_activity
 from server._history.lookup import find_review, saga_of
 from server._permissions.operators import (
     _check_key_approves,
@@ -40,6 +41,7 @@ from server.configuration.loader import ConfigError
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
+from server.jobs._access_watch import record_waiting_edits
 
 _ORDERED: Final = IMPOSING | ENDING
 _NOT_THEIRS: Final = "Use the private key that matches your [operator.NAME] section in remit.toml."
@@ -186,6 +188,14 @@ def acting_with_key(at: Installation, named: str | None, verb: OperatorVerb) -> 
     key = operator_with_key(at.config, named)
     check_role(at.config.settings, key.name, verb)
     return ActingOperator(at=at, verb=verb, key=key)
+
+
+async def recent_acts_json(at: Installation, limit: int) -> list[dict[str, Any]]:
+    """Return the latest actions and changes of access as JSON data, newest first."""
+    await record_waiting_edits(at)
+    believed = known_operators(at.config.settings)
+    entries = await at.store.read(lambda conn: recent_activity(conn, limit))
+    return [act_json(each, believed) if isinstance(each, OperatorAct) else change_json(each) for each in entries]
 
 
 def act_json(act: OperatorAct, believed: Approvers) -> dict[str, Any]:

@@ -42,7 +42,7 @@ from execution.store._commands.acts import OperatorAct, acts_on_subject, find
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
 from server._access.loosening import record_token
-from server._access.own_agents import is_within_use_role
+from server._access.own_agents import is_personal, is_within_use_role
 from server._access.read_grants import DEFAULT_SCOPES, as_decision_resources, listed_reads, offered_reads, reads_within
 from server._permissions.operators import CONNECT_OWN_AGENT, known_operators
 from server.agent_api.request import TARGETS, target_of
@@ -320,7 +320,7 @@ async def issue(
         raise CredentialReused
     if not spent:
         raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # the decision was spent or closed concurrently
-    if request.allow_rules:
+    if request.allow_rules and not is_personal(decision):  # the change of `[team] rules` had its own notice
         await record_token(at, decision.agent, decision.dec, by)
     log_issued_token(issued_log_file(at), claims, issuer.key.kid, by)
     return raw, claims

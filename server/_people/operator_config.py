@@ -5,6 +5,7 @@ Workers and consoles reload that list when the file changes. Comments, encoding 
 
 from __future__ import annotations
 
+import getpass
 import os
 import stat
 import tomllib
@@ -16,12 +17,22 @@ from typing import Any
 
 import tomlkit
 
-from _remit import files, platform
+from _remit import files
 from capabilities._passkeys import Passkey
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import replace_file
-from server._permissions.operators import named_operator, operators_with_role
-from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, ConfigError, parse_settings
+from execution.core._principals import PERSON
+from server._permissions.operators import named_operator, operator_with_key, operators_with_role
+from server.configuration._access_edits import config_lock, configured_access, save_edit
+from server.configuration.loader import (
+    CONFIG_BYTES_MAX,
+    CONFIG_NAME,
+    Config,
+    ConfigError,
+    environment_variable,
+    load_settings_as_written,
+    parse_settings,
+)
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 from server.exits import CommandFailed
@@ -33,7 +44,9 @@ def is_writable(home: Path) -> bool:
     return os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
 
 
-def add_passkey(home: Path, name: str, passkey: Passkey, added: str, new: Mapping[str, Any] | None = None) -> None:
+def add_passkey(
+    home: Path, name: str, passkey: Passkey, added: str, new: Mapping[str, Any] | None = None, *, by: str = ""
+) -> None:
     """Add a passkey to an operator, or create the operator with the settings in `new`. Raises CommandFailed."""
 
     def edit_document(document: Any, settings: Settings) -> None:
@@ -50,10 +63,10 @@ def add_passkey(home: Path, name: str, passkey: Passkey, added: str, new: Mappin
             document["operator"][name] = dict(new)
         set_passkeys(document, name, [*_configured_passkeys(settings, name), {**asdict(passkey), "added": added}])
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=by)
 
 
-def remove_passkey(home: Path, name: str, code: str) -> None:
+def remove_passkey(home: Path, name: str, code: str, *, by: str = "") -> None:
     """Remove the operator's passkey with that code. Raises CommandFailed."""
 
     def edit_document(document: Any, settings: Settings) -> None:
@@ -63,10 +76,22 @@ def remove_passkey(home: Path, name: str, code: str) -> None:
         entries = zip(codes, _configured_passkeys(settings, name), strict=True)
         set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=by)
 
 
-def require_passkey(home: Path, name: str) -> None:
+def remove_all_passkeys(home: Path, name: str, *, by: str = "") -> list[str]:
+    """Remove the operator's passkeys, and return their codes. Raises CommandFailed."""
+    codes: list[str] = []
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        codes[:] = [each.passkey().code for each in settings.operator[named_operator(settings, name)].passkeys]
+        set_passkeys(document, name, [])
+
+    edit_config(home, edit_document, by=by)
+    return codes
+
+
+def require_passkey(home: Path, name: str, *, by: str = "") -> None:
     """Stop the operator's key file from approving. Raises CommandFailed."""
 
     def edit_document(document: Any, settings: Settings) -> None:
@@ -80,7 +105,7 @@ def require_passkey(home: Path, name: str) -> None:
             )
         document["operator"][name]["key_approves"] = False
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=by)
 
 
 def replace_key(home: Path, name: str, public_key: str) -> None:
@@ -122,24 +147,47 @@ def set_passkeys(document: Any, name: str, entries: list[dict[str, str]]) -> Non
     document["operator"][name]["passkeys"] = array.multiline(bool(entries))
 
 
-def edit_config(home: Path, change: Callable[[Any, Settings], None]) -> None:
+def administrator_name(config: Config, named: str | None) -> str:
+    """Return the owner of the named or default key, or "" without one: changing access needs no key.
+
+    Raises CommandFailed or KeyFileError if a key was named and cannot be used.
+    """
+    try:
+        return operator_with_key(config, named).name
+    except (CommandFailed, KeyFileError):
+        if named is not None:
+            raise
+        return ""
+
+
+def shell_author(config: Config, named: str | None = None) -> str:
+    """Return who runs this command, for the audit trail: the owner of their key, or else their login."""
+    if name := administrator_name(config, named):
+        return PERSON + name
+    with suppress(KeyError, OSError):  # a container's user may have no name
+        return f"login:{environment_variable('SUDO_USER') or getpass.getuser()}"
+    return "login:unknown"
+
+
+def edit_config(home: Path, change: Callable[[Any, Settings], None], *, by: str = "") -> None:
+    """Change remit.toml. The audit trail names `by`, or else whoever runs this command. Raises CommandFailed."""
     path = (home / CONFIG_NAME).resolve()
     unwritable = CommandFailed("config_not_writable", f"Cannot write {path}.", "Run this as the owner of that file.")
     if not is_writable(home):
         raise unwritable
     # Without the lock, a concurrent enrollment could write back an operator who was just removed.
-    lock = os.open(path.with_name(f".{CONFIG_NAME}.lock"), os.O_CREAT | os.O_RDWR, 0o600)
-    try:
-        platform.lock_file(lock, wait=True)
-        before = path.stat()
-        replace_file(path, _changed_config(path, change), mode=stat.S_IMODE(before.st_mode))
+    with config_lock(home):
+        status, settings = path.stat(), load_settings_as_written(home)
+        config = Config(home=home, settings=settings, log_level="info", token_file=None)
+        try:
+            replace_file(path, _changed_config(path, change), mode=stat.S_IMODE(status.st_mode))
+        except KeyFileError:
+            raise unwritable from None
         with suppress(PermissionError):  # workers may read the file as its owner or through its group
-            os.chown(path, before.st_uid, before.st_gid)
-            os.chown(lock, before.st_uid, before.st_gid)
-    except KeyFileError:
-        raise unwritable from None
-    finally:
-        os.close(lock)
+            os.chown(path, status.st_uid, status.st_gid)
+        before, after = configured_access(settings), configured_access(load_settings_as_written(home))
+        if before != after:
+            save_edit(home, by or shell_author(config), before, after)
 
 
 def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> bytes:

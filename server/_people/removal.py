@@ -11,7 +11,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from capabilities.errors import KeyFileError
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
@@ -31,8 +30,6 @@ from server._access.operation_errors import explain_refusals
 from server._people.invitations import cancel_invitation
 from server._people.operator_config import remove_operator
 from server._permissions.agent_owners import AgentOwners, agent_of
-from server._permissions.operators import operator_with_key
-from server.configuration.loader import Config
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -76,19 +73,6 @@ class Ended:
         if self.account and not any(lists.values()):
             lines.append("They had no agents, rules or waiting proposals.")
         return lines or [f"{name} was already removed, and nothing was left to end."]
-
-
-def administrator_name(config: Config, named: str | None) -> str:
-    """Return the owner of the named or default key, or "" without one: a removal needs no key.
-
-    Raises CommandFailed or KeyFileError if a key was named and cannot be used.
-    """
-    try:
-        return operator_with_key(config, named).name
-    except (CommandFailed, KeyFileError):
-        if named is not None:
-            raise
-        return ""
 
 
 async def remove_person(at: Installation, name: str, administrator: str = "") -> Ended:

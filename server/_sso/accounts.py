@@ -33,6 +33,7 @@ from server.installation import Installation
 
 NAME_CHARS_MAX: Final = 32
 PASSKEYS_MAX: Final = 20
+_AUTHOR: Final = "single sign-on"
 _ASK_FOR_INVITATION: Final = "Ask an administrator for an invitation, then link your account on the Passkeys page."
 
 
@@ -137,7 +138,7 @@ def add_person(home: Path, name: str, sign_in: SignIn, passkey: PasskeySection) 
         document["operator"][name] = {"roles": [], "passkeys": [], "sso": link}
         set_passkeys(document, name, [passkey.model_dump()])
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=_AUTHOR)
     record_sign_in(home, name, sign_in)
 
 
@@ -163,7 +164,7 @@ def add_device(home: Path, link: LinkSection, passkey: PasskeySection) -> None:
             set_passkeys(document, name, [each.model_dump() for each in (*person.passkeys, passkey)])
             document["operator"][name]["sso"]["unconfirmed_passkeys"] = [*person.sso.unconfirmed_passkeys, passkey.id]
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=_AUTHOR)
     if not is_added:
         set_waiting_passkey(home, link, passkey)
 
@@ -192,7 +193,7 @@ def link_account(home: Path, name: str, sign_in: SignIn) -> None:
         document["operator"][name]["sso"] = link.model_dump(exclude_defaults=True)
         record_sign_in(home, name, sign_in)  # before the link is saved, or the person would briefly have no role
 
-    edit_config(home, edit_document)
+    edit_config(home, edit_document, by=_AUTHOR)
 
 
 def check_passkey_is_new(settings: Settings, passkey: PasskeySection) -> None:

@@ -439,6 +439,11 @@ def child_environment(extra: Mapping[str, str] | None = None) -> dict[str, str]:
     return inherited | dict(extra or {})
 
 
+def load_settings_as_written(home: Path) -> Settings:
+    """Return the settings without the roles that single sign-on gives or takes. Raises ConfigError."""
+    return _load_settings(home / CONFIG_NAME)[0]
+
+
 @cache_until_changed(files_max=FILES_KEPT_MAX)
 def _load_settings(file: Path) -> tuple[Settings, Mapping[str, tuple[str, ...]]]:
     return without_sandbox_timings(parse_settings(_read_config_file(file), file))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -45,7 +44,6 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     if not visit.viewer.sees_all:  # these notices can be about any system or person
         outages, ending, broken = [], [], []
         frozen = [each for each in frozen if each.scope == authority.FROZEN_ALL]
-        loosened = replace(loosened, notices=())
     decided = [each for each in visit.session.decided if await can_see(visit, each)]
     command_ids = [*needs.command_ids, *needs.own, *decided]
     versions = await at.store.read(lambda conn: versions_of(conn, [*command_ids, *(row.command_id for row in listed)]))

@@ -24,14 +24,13 @@ from execution.core.kinds import kind_of
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
-from execution.store._commands.acts import recent
 from execution.store._objects.search import OPEN
 from execution.views._cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
 from server._access.freezes import describe_scope, restrictions_blocking
-from server._access.signing import act_json
+from server._access.signing import recent_acts_json
 from server._approvals import approvals
 from server._approvals.diff import GONE, edited_fields, read_text
 from server._approvals.live_article import live_article
@@ -43,7 +42,7 @@ from server._history.lookup import find_review, find_status
 from server._history.names import workflows_named
 from server._history.read_log import describe_retention, recent_reads
 from server._permissions.approving import possible_approvers
-from server._permissions.operators import approvers_for, known_operators
+from server._permissions.operators import approvers_for
 from server._repair.apply_act import freeze_scopes
 from server._rules.similar_calls import similar_calls
 from server.configuration.roles import ROLES, OperatorVerb
@@ -342,16 +341,17 @@ async def freezes_page(visit: OperatorRequest) -> Response:
 
 async def actions_page(visit: OperatorRequest) -> Response:
     """List operator actions with their signature checks, and the reads of agents."""
-    believed = known_operators(visit.at.config.settings)
-    acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX)) if visit.viewer.sees_all else ()
+    acts = await recent_acts_json(visit.at, ACTS_MAX) if visit.viewer.sees_all else []
     search = visit.request.query_params.get("q", "").strip()[:QUERY_CHARS_MAX]
     reads = await recent_reads(visit.at, ACTS_MAX, text=search, viewer=visit.viewer)
-    subjects = await load_views(visit, [act.subject for act in acts if act.subject.startswith("cmd_")][:LISTED_MAX])
+    subjects = await load_views(
+        visit, [act["subject"] for act in acts if act["subject"].startswith("cmd_")][:LISTED_MAX]
+    )
     titles = {view.command_id: view.short_title for view in subjects}
     return render_page(
         "acts.html",
         visit,
-        acts=[act_json(act, believed) for act in acts],
+        acts=acts,
         reads=reads,
         titles=titles,
         search=search,

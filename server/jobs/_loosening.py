@@ -15,8 +15,10 @@ from server.configuration.loader import ConfigError
 from server.installation import Installation
 from server.intents._wrapped.file import read_toml
 from server.intents.loading import server_text
+from server.jobs._access_watch import NOTICE_KIND
 
 KIND: Final = "approval.loosened"
+ACCESS_KIND: Final = "access.changed"
 
 
 class ModeWatch:
@@ -59,10 +61,19 @@ class ModeWatch:
 
 
 async def loosening_alerts(at: Installation) -> list[Alert]:
-    """Return one alert for the notices that no worker has sent yet, and record them as sent."""
+    """Return the alerts for the notices that no worker has sent yet, and record them as sent."""
     if all(each.is_alerted for each in await at.store.read(loosening_log.load)):
         return []
     notices = await at.store.transact(loosening_log.claim_unalerted, locks=loosening_log.LOCKS)
-    changes = "a change lets" if len(notices) == 1 else f"{len(notices)} changes let"
-    lines = tuple(f"{each.text} {each.advice}" for each in notices)
-    return [Alert(kind=KIND, summary=f"{changes} agents do more", lines=lines)] if notices else []
+    access = [each for each in notices if each.kind == NOTICE_KIND]
+    others = [each for each in notices if each.kind != NOTICE_KIND]
+    changes = "a change lets" if len(others) == 1 else f"{len(others)} changes let"
+    alerts = [
+        Alert(kind=ACCESS_KIND, summary="people, passkeys or rights were added", lines=_lines(access)),
+        Alert(kind=KIND, summary=f"{changes} agents do more", lines=_lines(others)),
+    ]
+    return [alert for alert in alerts if alert.lines]
+
+
+def _lines(notices: list[Loosening]) -> tuple[str, ...]:
+    return tuple(f"{each.text} {each.advice}" for each in notices)

@@ -38,6 +38,7 @@ from execution.text.timestamps import format_timestamp
 from server.configuration.settings import Settings
 from server.installation import Installation
 from server.jobs import schedule
+from server.jobs._access_watch import AccessWatch
 from server.jobs._loosening import ModeWatch, loosening_alerts
 from server.jobs._pending_groups import ALIKE_SHOWN, suggested_command
 from server.jobs.outages import outage_alerts
@@ -68,12 +69,13 @@ Topic: TypeAlias = Callable[[Connection, Settings, int, int], tuple[Alert, int] 
 async def send_digests_periodically(at: Installation, notifier: Notifier) -> None:
     """Run until cancelled. Only one worker sends each alert, except about the journal through which they agree."""
     down_since_s, has_alerted = None, False
-    modes = ModeWatch(at)
+    modes, access = ModeWatch(at), AccessWatch(at)
     position = None
     idle_turns = 0
     while True:
         try:
             await modes.check()
+            await access.check()
             latest = await at.store.hot(last_position)
             idle_turns = idle_turns + 1 if latest == position and down_since_s is None else 0
             position = latest

@@ -8,7 +8,7 @@ from typing import Final
 
 from sqlalchemy import Connection, insert, select
 
-from execution.core._reviews.verdicts import PERSON
+from execution.core._principals import PERSON
 from execution.core.events import canonical
 from execution.store import schema
 from execution.store._access import changes

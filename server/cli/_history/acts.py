@@ -25,15 +25,13 @@ def list_acts(
 ) -> None:
     """List operator actions and check their signatures.
 
-    Newest first. For approvals and rulings, use `remit journal`. Exits with 1 if a signature is invalid.
+    Newest first, with changes to people, passkeys and rights. For approvals and rulings, use `remit journal`.
+    Exits with 1 if a signature is invalid.
     """
-    from execution.store._commands.acts import recent
-    from server._access.signing import act_json
-    from server._permissions.operators import known_operators
+    from server._access.signing import recent_acts_json
 
     async def run_acts(at: Installation) -> bool:
-        believed = known_operators(at.config.settings)
-        found = [act_json(act, believed) for act in await at.store.read(lambda conn: recent(conn, limit))]
+        found = await recent_acts_json(at, limit)
         rows = [_act_row(act) for act in found]
         heads = ["time", "operator", "signature", "action", "target", "details"]
         Output(as_json).show({"acts": found}, render_table(heads, rows))

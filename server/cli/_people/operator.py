@@ -63,6 +63,9 @@ def invite(
         list[OperatorRole] | None, typer.Option(help="Role to give (default: approve). Repeatable.")
     ] = None,
     add_device: Annotated[bool, typer.Option("--add-device", help="Add a passkey to an existing operator.")] = False,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Remove an existing operator's passkeys now, and let them create another.")
+    ] = False,
     ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
     home: HomeOption = None,
     as_json: JsonOption = False,
@@ -72,18 +75,20 @@ def invite(
     They need only a browser. It shows them a code, which you pass to `remit operator confirm`.
     """
     from server._people import invitations
+    from server._people.operator_config import remove_all_passkeys
     from server._permissions.operators import named_operator
     from server.agent_api.results import format_time
 
     if not 0 < parse_duration_s(ttl) <= INVITATION_S_MAX:
         raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
-    if add_device and (intent or site or role):
+    if (add_device or replace) and (intent or site or role):
         fix = "Leave out --role, --system and --site."
-        raise CommandFailed("usage", "--add-device keeps the operator's roles and limits.", fix, ExitCode.USAGE)
+        option = "--replace" if replace else "--add-device"
+        raise CommandFailed("usage", f"{option} keeps the operator's roles and limits.", fix, ExitCode.USAGE)
 
     async def run_invite(at: Installation) -> None:
         settings, output, section = at.config.settings, Output(as_json), None
-        if add_device:
+        if add_device or replace:
             named_operator(settings, name)
         else:
             section = _new_section(
@@ -95,9 +100,12 @@ def invite(
             )
         invitation = await invitations.invite(at, name, section, parse_duration_s(ttl))
         until = format_time(invitation.expires_at_ms)
+        removed = {"removed_passkeys": remove_all_passkeys(at.config.home, name)} if replace else {}
         if as_json:
-            output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {})})
+            output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {}), **removed})
             return
+        if section is None:
+            _explain_former_passkeys(at, name, output, are_removed=replace)
         print(f"Send this link to {name}. It works once, until {until}.\n\n  {invitation.url}\n")
         print(with_home(f"When {name} sends you their code, run `remit operator confirm {name} CODE`.", home))
         if section and not settings.team.is_shared:
@@ -106,6 +114,15 @@ def invite(
             output.note("This link works only on this machine. Other devices need HTTPS and [console] public_url.")
 
     with_installation(home, run_invite)
+
+
+def _explain_former_passkeys(at: Installation, name: str, output: Output, *, are_removed: bool) -> None:
+    codes = ", ".join(each.passkey().code for each in at.config.settings.operator[name].passkeys)
+    if codes and are_removed:
+        print(f"Removed the passkeys of {name}: {codes}. {_NO_LONGER_VALID.format('passkey')}")
+        note_other_hosts(at, output)
+    elif codes:
+        output.note(f"The present passkeys of {name} keep working. If one is lost, run this again with --replace.")
 
 
 def _new_section(
@@ -245,12 +262,14 @@ def remove(
     shared server, this also ends their agents, as `remit people remove` does.
     """
     from server._people.invitations import cancel_invitation
-    from server._people.operator_config import remove_passkey
+    from server._people.operator_config import remove_passkey, shell_author
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
         if passkey is not None:
-            remove_passkey(at.config.home, name.removeprefix(PERSON), passkey)
+            remove_passkey(
+                at.config.home, name.removeprefix(PERSON), passkey, by=shell_author(at.config, administrator)
+            )
             said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID.format('passkey')}"
             output.show({"operator": name, "removed": "passkey"}, text_line(said))
         elif await cancel_invitation(at, name) and name not in at.config.settings.operator:
@@ -268,8 +287,9 @@ def remove(
 async def _remove_operator(at: Installation, name: str, key: str | None) -> tuple[dict[str, Any], list[str]]:
     """Remove the operator, and return what became of their agents, as JSON data and as text."""
     from server._people import removal
+    from server._people.operator_config import administrator_name
 
-    administrator = removal.administrator_name(at.config, key)
+    administrator = administrator_name(at.config, key)
     if at.config.settings.team.is_shared:
         ended = await removal.remove_person(at, name, administrator)
         return {"ended": asdict(ended)}, ended.lines(name)

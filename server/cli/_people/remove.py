@@ -26,7 +26,8 @@ def remove(
     It takes effect at once, without a restart. Their finished changes stay, and can still be undone. If the command is
     interrupted, run it again.
     """
-    from server._people.removal import administrator_name, remove_person
+    from server._people.operator_config import administrator_name
+    from server._people.removal import remove_person
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)

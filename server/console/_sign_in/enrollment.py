@@ -60,7 +60,7 @@ async def enroll(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     if not signer.has_signed(ENROLL_DOMAIN + registration.encode(), form.get("signature", "")):
         raise CommandFailed("bad_signature", "The passkey was not added: the request was not signed with your key.")
     passkey = _verify_registration(registration, visit.session.csrf, visit.request)
-    await asyncio.to_thread(add_passkey, config.home, name, passkey, format_timestamp(visit.now_ms))
+    await asyncio.to_thread(add_passkey, config.home, name, passkey, format_timestamp(visit.now_ms), by=PERSON + name)
     log.info("%s added passkey %s", name, passkey.code)
     if config.uses_postgresql:  # workers on other hosts would refuse its signatures
         visit.session.told = (
@@ -78,7 +78,7 @@ async def retire_key(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     """Stop the operator's key file from approving. This only takes power away, so it needs no signature."""
     if not _may_retire_key(visit):
         raise CommandFailed("passkey_required", "Log in with your passkey first, to be sure that it works.")
-    await asyncio.to_thread(require_passkey, visit.at.config.home, visit.operator)
+    await asyncio.to_thread(require_passkey, visit.at.config.home, visit.operator, by=PERSON + visit.operator)
     log.info("%s stopped their key file from approving", visit.operator)
     visit.session.told = "Only a passkey can now approve for you."
     return "/"
