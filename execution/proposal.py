@@ -81,6 +81,7 @@ class Proposer:
     key_set: the digest of the public keys that verified the token.
     reads: the resources that the token may read.
     person: on a shared server, the person whose agent this is. Admission sets it.
+    access_signers: the other people who signed that agent's decision or token. Admission sets it.
     """
 
     principal: str
@@ -103,6 +104,7 @@ class Proposer:
     key_set: str = ""
     reads: tuple[str, ...] = ()
     person: str = ""
+    access_signers: tuple[str, ...] = ()
 
     @property
     def actor(self) -> str:

@@ -9,6 +9,26 @@ from typing import Final
 
 FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "adapters.upstream.mcp_client": ("server.intents.declared.http_client:SystemCredentials",),
+    "execution.policy.approval_rules": (
+        "execution.policy.approvers:eligible_approvers",
+        "execution.policy.approvers:is_forbidden_self_approval",
+        "execution.policy.approvers:proposers",
+    ),
+    "execution.policy.approvers": (
+        "capabilities._passkeys:PREFIX",
+        "capabilities._passkeys:Passkey",
+        "capabilities.base64url: as base64url",
+        "capabilities.keys:OperatorPublicKey",
+        "collections.abc:Collection",
+        "collections.abc:Iterable",
+        "collections.abc:Mapping",
+        "dataclasses:dataclass",
+        "execution.core._person:responsible_person",
+        "execution.core._person:undo_requester_of",
+        "execution.core._plans.groups:is_group",
+        "execution.core._plans.groups:listed_calls",
+        "typing:TypeAlias",
+    ),
     "execution.admission.intake": (
         "asyncio:",
         "collections.abc:AsyncIterator",
@@ -126,8 +146,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console._approvals.pending": (
+        "execution.core._person:responsible_person",
         "execution.core._principals:PERSON as OPERATOR",
         "execution.policy.approvers:is_proposer",
+        "server.configuration.roles:ROLES",
         "server._permissions.operators:known_operators",
         "collections.abc:Mapping",
         "execution.proposal:CommandView",

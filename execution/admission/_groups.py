@@ -230,8 +230,9 @@ def _objects_of_call(call: PlannedProposal) -> tuple[str, ...]:
 def _call_document(call: GroupCall, incoming: PlannedProposal, salt: str) -> str:
     proposal, content = incoming.proposal, (incoming.proposal.content or b"").decode()
     proposer = asdict(incoming.proposer)
-    if not incoming.proposer.person:
-        del proposer["person"]  # workers of earlier releases refuse unknown fields
+    for name in ("person", "access_signers"):
+        if not proposer[name]:
+            del proposer[name]  # workers of earlier releases refuse unknown fields
     return canonical(
         {
             SALT: salt,

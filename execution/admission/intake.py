@@ -32,6 +32,7 @@ from execution.admission.new_saga import (
 from execution.admission.precedence import superseded_commands
 from execution.admission.quotas import check_quotas
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
+from execution.core._principals import PERSON
 from execution.core.command import Command, DueSaga
 from execution.core.identity import fingerprint
 from execution.policy.fence import restriction_scopes
@@ -40,7 +41,7 @@ from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Propos
 from execution.settings import EngineSettings
 from execution.store._access import admission_limits, authority, usage
 from execution.store._batches.jobs import AdmissionWork, PrefetchingWork
-from execution.store._commands import registry
+from execution.store._commands import acts, registry
 from execution.store._commands.units import lock_owners
 from execution.store.connection import Connection
 from execution.store.errors import Stale
@@ -81,7 +82,8 @@ class Intake:
     async def propose(self, proposal: Proposal, proposer: Proposer) -> AcceptedProposal:
         """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
         if self._person_of is not None and (person := await self._person_of(proposer)):
-            proposal, proposer = _with_person(proposal, proposer, person)
+            signers = await self._store.read(partial(_access_signers, proposer, person))
+            proposal, proposer = _with_person(proposal, proposer, person, signers)
         intent, proposal = await self._planner.identify(proposal, proposer.tenant)
         async with self._planner.advise_on_conflict(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
@@ -300,9 +302,19 @@ class Intake:
             raise token_exhausted_error(conn, proposer, self._clock.now_ms())
 
 
-def _with_person(proposal: Proposal, proposer: Proposer, person: str) -> tuple[Proposal, Proposer]:
-    calls = tuple(replace(call, proposer=replace(call.proposer, person=person)) for call in proposal.calls)
-    return replace(proposal, calls=calls), replace(proposer, person=person)
+def _access_signers(proposer: Proposer, person: str, conn: Connection) -> tuple[str, ...]:
+    """Return who, besides the agent's person, opened its decision or issued its token."""
+    decision = authority.find_decision(conn, proposer.decision_id)
+    signers = {decision and decision.opened_by, acts.operator_of(conn, proposer.token_id)} - {PERSON + person}
+    return tuple(sorted(each.removeprefix(PERSON) for each in signers if each and each.startswith(PERSON)))
+
+
+def _with_person(
+    proposal: Proposal, proposer: Proposer, person: str, signers: tuple[str, ...]
+) -> tuple[Proposal, Proposer]:
+    named = partial(replace, person=person, access_signers=signers)
+    calls = tuple(replace(call, proposer=named(call.proposer)) for call in proposal.calls)
+    return replace(proposal, calls=calls), named(proposer)
 
 
 def _open_commands_of(proposer: Proposer) -> admission_limits.OpenCommands:

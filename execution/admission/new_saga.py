@@ -11,7 +11,7 @@ from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import document_digest, split_off_erasable_params
 from execution.core._calls.objects import OBJECTS
 from execution.core._decisions.schedules import PARAMETER, LongSchedule
-from execution.core._person import PERSON_PARAMETER
+from execution.core._person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core._plans.groups import LINK, GroupLink
 from execution.core.command import Command, SagaState, fast_replace, parse_params
 from execution.core.definition import StepDefinition
@@ -112,6 +112,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
         params[PARAMETER] = asdict(schedule)
     if proposer.person:
         params[PERSON_PARAMETER] = proposer.person
+    if proposer.access_signers:
+        params[SIGNERS_PARAMETER] = list(proposer.access_signers)
     if plan.objects:
         params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:

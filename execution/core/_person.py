@@ -10,12 +10,18 @@ from execution.core._principals import PERSON, person_in_name
 from execution.core.command import Command, parse_params
 
 PERSON_PARAMETER: Final = "person"
+SIGNERS_PARAMETER: Final = "access_signers"
 
 
 def person_of(root: Command) -> str:
     """Return the person's name, or "" if the command was accepted while the server was not shared."""
     person: str = parse_params(root.params or "{}").get(PERSON_PARAMETER, "")
     return person
+
+
+def access_signers_of(root: Command) -> tuple[str, ...]:
+    """Return the people, other than the agent's own, who signed the decision or token that the command came from."""
+    return tuple(parse_params(root.params or "{}").get(SIGNERS_PARAMETER, ()))
 
 
 def requester_of(root: Command) -> str:
@@ -29,6 +35,17 @@ def undo_requester_of(root: Command) -> str:
         return ""
     undoes_plan = is_group(root) and all(call["tool"] == "propose_undo" for call in listed_calls(root))
     return requester if undoes_plan or undoes(root) else ""
+
+
+def repeat_requester_of(root: Command) -> str:
+    """Return the person who asked for this repeat themselves, or "" for any other command."""
+    is_for_agent = not root.principal.startswith(PERSON)  # an operator's own proposal falls under `four_eyes`
+    return requester_of(root) if is_for_agent and not undo_requester_of(root) else ""
+
+
+def is_own_change(root: Command, name: str) -> bool:
+    """Whether the person asked for the command, themselves or through their agent."""
+    return name in (responsible_person(root), repeat_requester_of(root))
 
 
 def responsible_person(root: Command) -> str:

@@ -54,6 +54,7 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._restored_state import objection_to_continuing
 from execution.engine.leased_saga import LeasedSaga
+from execution.policy import _permissions as permissions
 from execution.policy import signed_acts
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
@@ -97,8 +98,10 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
 
 
 def _signature_problem(drive: LeasedSaga, review: Review) -> str | None:
-    """Return why the ruling's signature is not accepted, or None."""
-    return signed_acts.act_refusal(signed_acts.recorded_ruling(review), drive.env.operators)
+    """Return why the ruling's signature or its signer is not accepted, or None."""
+    act, people, root = signed_acts.recorded_ruling(review), drive.env.operators, drive.saga.root
+    action = permissions.ruling_action(root, review, review.verdict)
+    return signed_acts.signature_problem(act, people) or permissions.refusal(people, act.by, action, root)
 
 
 def check_removal(drive: LeasedSaga, draft: UnitOfWork, row: Command) -> None:

@@ -20,9 +20,10 @@ from execution.core._calls.tools import intent_name
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.policy import signed_acts
+from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
 from execution.policy._rule_folders import is_under
-from execution.policy.approvers import Approvers, eligible_approvers, is_forbidden_self_approval, proposers
+from execution.policy.approvers import Approvers
 from execution.store._approvals import rule_totals, rule_usage
 from execution.store._commands import acts
 from execution.store.connection import Connection, Statement
@@ -37,6 +38,12 @@ SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
 _OPTIONAL_TERMS: Final = ("repeats", "under", "same", "tools", "preview")
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free"})
+_BARRED: Final = {
+    "proposer_cannot_approve": "their own proposal",
+    "own_agent": "their own agent's changes",
+    "own_repeat": "their own repeat",
+    SIGNED_ACCESS: "the changes of an agent whose access they signed",
+}
 _MISSING: Final = object()
 _AMOUNT: Final = re.compile(r"[0-9]{1,15}(\.[0-9]{1,9})?")
 """Few enough digits for sums to be exact at Decimal's default precision."""
@@ -189,12 +196,8 @@ class ApprovalRule:
             return "it does not cover this agent"
         if root.repeat_of is not None and not terms.repeats:
             return "it does not cover repeats (--repeats)"
-        if not eligible_approvers(proposers(saga), {self.act.by: approvers[self.act.by]}):
-            return "its signer cannot approve their own proposal"
-        if is_forbidden_self_approval(root, self.act.by, approvers):
-            return "its signer cannot approve their own agent's changes"
-        if not approvers[self.act.by].covers_command(root):
-            return "its signer cannot approve this intent or place"
+        if code := approver_refusal(approvers, self.act.by, root):
+            return f"its signer cannot approve {_BARRED.get(code, 'this intent or place')}"
         if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):
             return REASONS[RuleState.OUTDATED]
         if why := preview_needs_person(subject) or terms.argument_mismatch(subject):

@@ -2,8 +2,7 @@
 
 Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
 
-* each approver has the approve role for this intent and site, and did not propose the command;
-* on a shared server, no approver's own agent proposed it and it is not their own undo, unless its system allows that;
+* `execution.policy._permissions` lets each approver approve this command;
 * each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
 * as many different people approved as the signed text requires;
 * the journal records no withdrawal.
@@ -16,88 +15,31 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
-from typing import Any, Final, TypeAlias
+from dataclasses import replace
+from typing import Any, Final
 
-from capabilities import base64url
-from capabilities._passkeys import PREFIX, Passkey
 from capabilities.issuer import RiskClass
-from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_valid_signature
+from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._decisions.apply import gate_of, step_of
-from execution.core._person import responsible_person, undo_requester_of
-from execution.core._plans.groups import is_group, listed_calls
-from execution.core._principals import PERSON
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import FactType, canonical
 from execution.core.states import ApprovalState, EffectClass
 from execution.core.unit_of_work import Fence
+from execution.policy._people import Approver as Approver
+from execution.policy._people import Approvers as Approvers
+from execution.policy._people import delegation_chain, is_in_chain, names_and_aliases
+from execution.policy._people import distinct_approvers as distinct_approvers
+from execution.policy._people import eligible_approvers as eligible_approvers
+from execution.policy._people import is_proposer as is_proposer
+from execution.policy._people import proposers as proposers
+from execution.policy._permissions import OUTSIDE_LIMITS, approver_refusal, ownership_refusal
 from execution.policy.risk import RiskMinimum
 from execution.store._commands.journal import chain_queries, events_of_types, verify_chain
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 _LOG: Final = logging.getLogger("remit.approvers")
-_BUILT_IN_INTENTS: Final = {
-    "SEO_ARTICLE_PUBLISH": "publish",
-    "ARTICLE_WITHDRAW": "publish",
-    "SERVICE_PROVISION": "provision",
-}
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Approver:
-    """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs.
-
-    `intents` and `sites` limit what they can approve. `self_approval` lists the systems on which they can approve
-    their own agents' commands. None means no limit.
-    """
-
-    key: OperatorPublicKey | None
-    aliases: tuple[str, ...] = ()
-    may: frozenset[str] = frozenset()
-    passkeys: tuple[Passkey, ...] = ()
-    intents: tuple[str, ...] | None = None
-    sites: tuple[str, ...] | None = None
-    self_approval: tuple[str, ...] | None = None
-    use_systems: tuple[str, ...] | None = None
-
-    def has_signed(self, message: bytes, signature: str) -> bool:
-        """Whether their key or one of their passkeys signed the message, which includes its domain prefix."""
-        if signature.startswith(PREFIX):
-            return any(passkey.has_signed(message, signature) for passkey in self.passkeys)
-        return self.key is not None and _is_valid_signature(self.key, message, base64url.decode(signature) or b"")
-
-    def public_keys(self) -> set[str]:
-        """Return the public keys of all their credentials."""
-        return {passkey.public_key for passkey in self.passkeys} | ({self.key.encode()} if self.key else set())
-
-    def covers(self, intent: str, site: str) -> bool:
-        """Whether their limits include this intent and site. A wrapped server's name covers all of its tools."""
-        named = self.intents is None or intent in self.intents or intent.partition(".")[0] in self.intents
-        return named and (self.sites is None or site in self.sites)
-
-    def covers_use(self, intent: str, site: str) -> bool:
-        """Whether the limits for their own agents include this intent and site."""
-        if self.use_systems is None:
-            return self.covers(intent, site)
-        system = site if intent in _BUILT_IN_INTENTS.values() else intent
-        return "*" in self.use_systems or system in self.use_systems
-
-    def covers_command(self, root: Command) -> bool:
-        """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""
-        if self.intents is None and self.sites is None:
-            return True
-        return all(self.covers(_intent_of(definition), site) for definition, site in _definitions_and_sites(root))
-
-
-def _intent_of(definition_name: str) -> str:
-    return _BUILT_IN_INTENTS.get(definition_name, definition_name.lower())
-
-
-Approvers: TypeAlias = Mapping[str, Approver]
-"""Keyed by `operator:NAME`."""
 
 
 def approval_statement(approval: Approval, approver: str) -> bytes:
@@ -168,8 +110,7 @@ def describe_awaited_approvers(saga: SagaState) -> str:
 def approval_problem(approval: Approval, saga: SagaState, approvers: Approvers) -> str | None:
     """Return why the approval is invalid, or None if it is valid.
 
-    The codes are proposer_cannot_approve, unknown_approver, own_agent, own_undo, bad_signature, outside_limits,
-    not_what_was_shown, same_person and too_few.
+    The codes are those of `approver_refusal`, bad_signature, not_what_was_shown, same_person and too_few.
     """
     refused = (_approver_problem(approval, yes, saga, approvers) for yes in approval.given)
     why = next((why for why in refused if why is not None), None)
@@ -197,58 +138,19 @@ def add_signature(approval: Approval, yes: ApproverSignature, saga: SagaState, a
     return said if why else replace(said, state=ApprovalState.APPROVED)
 
 
-def distinct_approvers(names: Iterable[str], approvers: Approvers) -> tuple[str, ...]:
-    """Return the distinct approvers. Operators who share a key, passkey, name or alias count as one person."""
-    found: dict[str, tuple[set[str], set[str]]] = {}
-    for name in names:
-        known = approvers.get(name)
-        if known is None:
-            continue
-        goes_by, keys = {_normalize_principal(each) for each in (name, *known.aliases)}, known.public_keys()
-        if not any(goes_by & others or keys & theirs for others, theirs in found.values()):
-            found[name] = goes_by, keys
-    return tuple(found)
-
-
 def _approver_problem(approval: Approval, yes: ApproverSignature, saga: SagaState, approvers: Approvers) -> str | None:
     """Return why this person's approval is invalid, or None."""
     name, signature = yes
-    approver = approvers.get(name)
-    if is_proposer(saga, _names_and_aliases(name, approvers)):
-        return "proposer_cannot_approve"
-    if approver is None:
-        return "unknown_approver"
-    if is_forbidden_self_approval(saga.root, name, approvers):
-        return "own_undo" if undo_requester_of(saga.root) else "own_agent"
-    if not approver.has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature):
-        return "bad_signature"
-    return None if approver.covers_command(saga.root) else "outside_limits"
+    why = approver_refusal(approvers, name, saga.root)
+    if why not in (None, OUTSIDE_LIMITS):
+        return why
+    is_signed = approvers[name].has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature)
+    return why if is_signed else "bad_signature"
 
 
 def is_forbidden_self_approval(root: Command, name: str, approvers: Approvers) -> bool:
     """Whether the command is this approver's own, and one of its systems does not allow self-approval."""
-    approver = approvers.get(name)
-    if approver is None or approver.self_approval is None or not responsible_person(root):
-        return False
-    owner = PERSON + responsible_person(root)
-    is_owner = owner in approvers and len(distinct_approvers((owner, name), approvers)) == 1
-    return is_owner and not _systems_of(root).issubset(approver.self_approval)
-
-
-def _systems_of(root: Command) -> set[str]:
-    """Return the systems that a command or plan changes. Each WordPress site and each service is one."""
-    return {
-        site if definition in _BUILT_IN_INTENTS else _intent_of(definition).partition(".")[0]
-        for definition, site in _definitions_and_sites(root)
-    }
-
-
-def _definitions_and_sites(root: Command) -> set[tuple[str, str]]:
-    if is_group(root):
-        return {(call["definition"], call["site"]) for call in listed_calls(root)}
-    plan = parse_params(root.params)["plan"]
-    sites = {root.site, *(plan[name] for name in ("site", "service", "place") if name in plan)}
-    return {(root.command_type, site) for site in sites}
+    return ownership_refusal(approvers, name, root) is not None
 
 
 def check_approval(
@@ -305,8 +207,8 @@ def _high_risk_violation(approval: Approval, saga: SagaState, approvers: Approve
         return None
     if len(approval.given) < least.approvals:
         return TOO_FEW
-    names = [each for name, _ in approval.given for each in _names_and_aliases(name, approvers)]
-    return "proposer_cannot_approve" if _is_in_delegation_chain(names, _delegation_chain(saga)) else None
+    names = [each for name, _ in approval.given for each in names_and_aliases(name, approvers)]
+    return "proposer_cannot_approve" if is_in_chain(names, delegation_chain(saga.root)) else None
 
 
 def _has_other_policy(saga: SagaState, fence: Fence) -> bool:
@@ -369,41 +271,3 @@ def _value_at_path(shown: Any, place: str) -> Any:
     for name in place.split("."):
         shown = shown.get(name) if isinstance(shown, dict) else None
     return shown
-
-
-def is_proposer(saga: SagaState, names: Iterable[str]) -> bool:
-    """Whether one of the names is the proposer, acted for the proposer, or was acted for.
-
-    Always False if nobody else could approve (`four_eyes`).
-    """
-    return _is_in_delegation_chain(names, proposers(saga))
-
-
-def proposers(saga: SagaState) -> tuple[str, ...]:
-    """Return the principals barred from approving the command."""
-    return _delegation_chain(saga) if parse_params(saga.root.params)["four_eyes"] else ()
-
-
-def _delegation_chain(saga: SagaState) -> tuple[str, ...]:
-    return saga.root.principal, *parse_params(saga.root.params)["chain"]
-
-
-def eligible_approvers(chain: Collection[str], approvers: Approvers) -> tuple[str, ...]:
-    """Return the distinct people who may approve proposals from this delegation chain."""
-    free = (name for name in approvers if not _is_in_delegation_chain(_names_and_aliases(name, approvers), chain))
-    return distinct_approvers(free, approvers)
-
-
-def _names_and_aliases(name: str, approvers: Approvers) -> tuple[str, ...]:
-    """Return all names and aliases of the person with this name."""
-    known = approvers.get(name)
-    return (name, *(known.aliases if known is not None else ()))
-
-
-def _is_in_delegation_chain(names: Iterable[str], chain: Iterable[str]) -> bool:
-    return not {_normalize_principal(name) for name in names}.isdisjoint(map(_normalize_principal, chain))
-
-
-def _normalize_principal(name: str) -> str:
-    """Normalize a principal, so that agent:anna, operator:Anna and anna are the same person."""
-    return name.rpartition(":")[2].casefold()

@@ -7,13 +7,14 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from execution.admin.operations import OperationRefused
+from execution.policy._permissions import ACCESS_ENDED, OWN_CHANGE
 from server.exits import WHICH_COMMAND, CommandFailed, ExitCode
 
 _AUTH: Final = frozenset(
     {
         "proposer_cannot_approve",
-        "own_agent",
-        "own_undo",
+        *OWN_CHANGE,
+        ACCESS_ENDED,
         "unknown_approver",
         "bad_signature",
         "not_what_was_shown",
@@ -43,6 +44,15 @@ _REFUSALS: Final = {
         "you asked for this undo, so on a shared server someone else must approve it",
         "Ask another approver. An administrator can allow it with `remit people self-approval SYSTEM`.",
     ),
+    "own_repeat": (
+        "you asked for this repeat, so on a shared server someone else must approve it",
+        "Ask another approver. An administrator can allow it with `remit people self-approval SYSTEM`.",
+    ),
+    "signed_access": (
+        "you signed this agent's access, and its person has not confirmed on the proposal's page that it is theirs",
+        "Ask another approver.",
+    ),
+    "access_ended": ("your access has ended", "Ask an administrator."),
     "outside_limits": ("you cannot approve proposals for this intent or site", "Ask another approver."),
     "same_person": ("you have already approved this", "The next approval must come from a different person."),
     "unknown_approver": ("the operator's configured public key cannot be read", "Run `remit doctor`."),

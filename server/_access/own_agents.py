@@ -13,10 +13,11 @@ from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
 from execution.core._plans.groups import CALLS_MAX
 from execution.core._principals import PERSON, person_in_name
+from execution.policy._permissions import Action, Place, refusal
 from execution.policy.approvers import Approver
 from execution.ports._reads import UNPUBLISHED_SCOPE
 from server._access.connectors import consent_of
-from server._permissions.operators import known_operators
+from server._permissions.operators import rights_of
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
@@ -51,13 +52,10 @@ def check_agent_name(settings: Settings, signer: str, agent: str) -> None:
 
 def own_grants(settings: Settings, person: str) -> list[tuple[str, str]]:
     """Return the intents and places that the person can give their own agents."""
-    roles, signer = settings.operator[person].roles, known_operators(settings).get(PERSON + person)
+    name = PERSON + person
+    people = {name: rights_of(settings, person)}
     grants = [(intent, place) for intent, places in settings.grants().items() for place in places]
-    if OperatorRole.ISSUE in roles:
-        return grants
-    if OperatorRole.USE not in roles or signer is None:
-        return []
-    return [grant for grant in grants if signer.covers_use(*grant)]
+    return [grant for grant in grants if refusal(people, name, Action.PROPOSE, Place(*grant)) is None]
 
 
 def is_personal(decision: DecisionRecord) -> bool:
@@ -73,7 +71,7 @@ def is_within_use_role(decision: DecisionRecord, signer: Approver, signed_at_ms:
         is_personal(decision)
         and PERSON + person_in_name(decision.agent.removeprefix(AGENT_PREFIX)) == decision.who
         and decision.queries == (QueryScope(agent=decision.agent),)
-        and all(signer.covers_use(intent, place) for intent, place in places)
+        and not any(refusal({decision.who: signer}, decision.who, Action.PROPOSE, Place(*each)) for each in places)
         and all(tuple(read.split("/")[:2]) in places for read in decision.reads)
         and decision.risk_class is RiskClass.MEDIUM
         and decision.budget.uses <= PROPOSALS

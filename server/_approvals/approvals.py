@@ -20,6 +20,7 @@ from execution.core._plans.groups import is_group
 from execution.core._principals import PERSON
 from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState
+from execution.policy._permissions import OWN_CHANGE
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView, CommandView
 from execution.views._groups import load_group
@@ -190,7 +191,7 @@ async def approve(
                 after=after,
             )
     except CommandFailed as error:
-        if error.code in ("own_agent", "own_undo"):
+        if error.code in OWN_CHANGE:
             from server._permissions.approving import whom_to_ask
 
             error.fix = whom_to_ask(settings, shown.saga)

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
-from execution.policy.approvers import is_forbidden_self_approval, is_proposer
-from server._permissions.operators import approvers_for, approvers_of
+from execution.policy._permissions import SIGNED_ACCESS, Action, ownership_refusal, refusal
+from server._permissions.operators import approvers_of
 from server.configuration.settings import Settings
 
 
 def is_barred_as_owner(settings: Settings, root: Command, name: str) -> bool:
-    """Whether the operator cannot approve the command because it is their own undo or their own agent's."""
-    return is_forbidden_self_approval(root, PERSON + name, approvers_of(settings))
+    """Whether the operator cannot approve the command because they had a part in asking for it."""
+    return ownership_refusal(approvers_of(settings), PERSON + name, root) is not None
 
 
 def possible_approvers(settings: Settings, saga: SagaState) -> tuple[str, ...]:
     """Return the operators whose approval of this command workers would accept."""
     approvers = approvers_of(settings)
-    return tuple(
-        name
-        for name in approvers_for(settings, saga.root)
-        if not is_proposer(saga, (name, *settings.operator[name].aliases))
-        and not is_forbidden_self_approval(saga.root, PERSON + name, approvers)
-    )
+    allowed = (name for name in approvers if refusal(approvers, name, Action.APPROVE, saga.root) is None)
+    return tuple(name.removeprefix(PERSON) for name in allowed)
+
+
+def unconfirmed_signers(settings: Settings, root: Command) -> list[str]:
+    """Return who could approve the command if its person confirmed that its agent is theirs."""
+    approvers = approvers_of(settings)
+    barred = (name for name in approvers if refusal(approvers, name, Action.APPROVE, root) == SIGNED_ACCESS)
+    return [name.removeprefix(PERSON) for name in barred]
 
 
 def whom_to_ask(settings: Settings, saga: SagaState) -> str:

@@ -18,6 +18,8 @@ from capabilities._passkeys import PREFIX
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
 from execution.core._principals import PERSON
 from execution.core.command import Command
+from execution.policy._permissions import CONNECT_OWN_AGENT as CONNECT_OWN_AGENT
+from execution.policy._permissions import Action, Place, refusal
 from execution.policy.approvers import Approver, Approvers, eligible_approvers
 from server._permissions.reloading import ReloadedSettings
 from server.configuration.loader import (
@@ -26,14 +28,12 @@ from server.configuration.loader import (
     ConfigError,
     operator_key_from_environment,
 )
-from server.configuration.roles import ROLES, OperatorRole, OperatorVerb
+from server.configuration.roles import ROLES, OperatorRole, OperatorVerb, verbs_of
 from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"
-CONNECT_OWN_AGENT: Final = "connect own agent"
-"""Stands for the `use` role among an operator's permitted verbs."""
 _ANOTHER: Final = "Add an operator with the approve role (`remit operator invite NAME`)"
 
 log = logging.getLogger("remit.operators")
@@ -92,7 +92,7 @@ def _only_local_operator(config: Config) -> str | None:
 def check_role(settings: Settings, name: str, verb: OperatorVerb) -> None:
     """Raise CommandFailed (role_missing) unless the operator has the role that `verb` requires."""
     role = ROLES[verb]
-    if role not in settings.operator[name].roles:
+    if verb not in verbs_of(settings.operator[name].roles):
         others = ", ".join(who for who in sorted(settings.operator) if role in settings.operator[who].roles)
         fix = (
             f"Ask an operator who has that role: {others}."
@@ -122,14 +122,13 @@ def _check_key_approves(settings: Settings, name: str, signature: str = "") -> N
 
 def may_approve(settings: Settings, name: str, intent: str, site: str) -> bool:
     """Whether the operator's role and limits allow approving that intent, such as `publish`, on that site."""
-    approver = approvers_of(settings).get(PERSON + name)
-    return approver is not None and approver.covers(intent, site)
+    return refusal(approvers_of(settings), PERSON + name, Action.APPROVE, Place(intent, site)) is None
 
 
 def approvers_for(settings: Settings, root: Command) -> tuple[str, ...]:
     """Return the names of the operators whose role and limits allow approving that command."""
-    approvers = approvers_of(settings).items()
-    return tuple(name.removeprefix(PERSON) for name, approver in approvers if approver.covers_command(root))
+    approvers = approvers_of(settings)
+    return tuple(name.removeprefix(PERSON) for name in approvers if not refusal(approvers, name, Action.REJECT, root))
 
 
 def approvers_within(settings: Settings, grants: Collection[str], places: Collection[str]) -> tuple[str, ...]:
@@ -228,6 +227,7 @@ class ConfiguredOperators(Mapping[str, Approver]):
 
 def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: bool = False) -> Approvers:
     found = {}
+    confirmed = frozenset((name, each) for name, its in settings.operator.items() for each in its.confirmed_access)
     for name in names:
         section = settings.operator[name]
         try:
@@ -236,17 +236,26 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
             key = None
         if key is None and not section.passkeys:
             continue
-        may = frozenset(verb.value for verb, role in ROLES.items() if role in section.roles)
-        if OperatorRole.USE in section.roles:
-            may |= {CONNECT_OWN_AGENT}
-        found[PERSON + name] = Approver(
-            key=key,
-            aliases=section.aliases,
-            may=may,
-            passkeys=tuple(each.passkey() for each in section.passkeys),
-            intents=section.intents,
-            sites=section.sites,
-            self_approval=settings.team.self_approval if settings.team.is_shared else None,
-            use_systems=section.use_systems,
+        passkeys = tuple(each.passkey() for each in section.passkeys)
+        found[PERSON + name] = replace(
+            rights_of(settings, name), key=key, passkeys=passkeys, confirmed_access=confirmed
         )
     return MappingProxyType(found)
+
+
+def rights_of(settings: Settings, name: str) -> Approver:
+    """Return an operator's roles and limits, without their keys."""
+    section = settings.operator[name]
+    may = frozenset(verb.value for verb in verbs_of(section.roles))
+    if OperatorRole.USE in section.roles:
+        may |= {CONNECT_OWN_AGENT}
+    return Approver(
+        key=None,
+        aliases=section.aliases,
+        may=may,
+        intents=section.intents,
+        sites=section.sites,
+        self_approval=settings.team.self_approval if settings.team.is_shared else None,
+        use_systems=section.use_systems,
+        has_ended=section.is_locked_out,
+    )

@@ -5,14 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core._person import person_of
+from execution.core._principals import PERSON
 from execution.core.command import Command
+from execution.policy._permissions import Action, Place, reads_everything, refusal
 from execution.policy.approvers import Approver
 from execution.store._reads.reads import ReadRecord
-from server.configuration.roles import OperatorRole
+from server._permissions.operators import rights_of
 from server.configuration.settings import Settings
-
-_SEEING_ALL: Final = frozenset({OperatorRole.ISSUE, OperatorRole.REPAIR, OperatorRole.AUDIT})
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,16 +24,8 @@ class Viewer:
     @staticmethod
     def named(settings: Settings, name: str) -> Viewer:
         """Apply the operator's roles and systems."""
-        section = settings.operator[name]
-        if _SEEING_ALL.intersection(section.roles):
-            return Viewer(name)
-        if not settings.team.is_shared and set(section.roles) != {OperatorRole.USE}:
-            return Viewer(name)
-        if OperatorRole.APPROVE not in section.roles:
-            return Viewer(name, Approver(key=None, intents=()))
-        if section.intents is None and section.sites is None:
-            return Viewer(name)
-        return Viewer(name, Approver(key=None, intents=section.intents, sites=section.sites))
+        rights = rights_of(settings, name)
+        return Viewer(name, None if reads_everything(rights) else rights)
 
     @property
     def sees_all(self) -> bool:
@@ -43,13 +34,15 @@ class Viewer:
 
     def sees(self, root: Command | None) -> bool:
         """Whether they may see the command. None stands for one that was not found."""
-        if self.limits is None:
-            return True
-        return root is not None and (person_of(root) == self.name or self.limits.covers_command(root))
+        return self.sees_all if root is None else self._may_read(root)
 
     def sees_read(self, read: ReadRecord, person: str) -> bool:
         """Whether they may see a read by that person's agent."""
-        return self.limits is None or person == self.name or self.limits.covers(read.intent, read.place)
+        return self._may_read(Place(read.intent, read.place, person))
+
+    def _may_read(self, target: Command | Place) -> bool:
+        name = PERSON + self.name
+        return self.limits is None or refusal({name: self.limits}, name, Action.READ, target) is None
 
 
 ADMINISTRATOR: Final = Viewer("")

@@ -11,12 +11,14 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core.states import RejectionReason, Verdict
+from execution.policy._permissions import ruling_action
 from execution.proposal import AcceptedProposal
 from execution.store._access import authority
 from execution.store._commands.acts import OperatorAct
 from server._access.signing import recording_act, verify_act
 from server._approvals.approvals import explain_refusals
 from server._history.lookup import find_review, saga_of
+from server._permissions.policy import require
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -34,6 +36,7 @@ async def apply_signed_act(at: Installation, act: OperatorAct) -> bool:
             await find_review(at, act.subject)
         if verb is OperatorVerb.REVIEW_RULE:
             verify_act(at, act)
+            await check_ruling(at, act.by, act.subject, what["verdict"])
             await _request_ruling(at, act, what)
             return True
         if verb is OperatorVerb.FREEZE_ON:
@@ -83,6 +86,14 @@ async def start_withdrawal(at: Installation, act: OperatorAct) -> AcceptedPropos
 
     async with recording_act(at, act):
         return await proposals.withdraw(at, act.subject, operator=act.by, reason=json.loads(act.what)["reason"])
+
+
+async def check_ruling(at: Installation, operator: str, review_id: str, verdict: str) -> None:
+    """Raise CommandFailed if workers would refuse this verdict from this operator."""
+    review = (await find_review(at, review_id)).review
+    is_offered = verdict in review.verdicts.split(",")  # any other has its own error
+    if is_offered and review.root_id and (saga := await at.status.saga(review.root_id)):
+        require(at.config.settings, operator, ruling_action(saga.root, review, verdict), saga.root)
 
 
 async def _request_ruling(at: Installation, act: OperatorAct, what: dict[str, Any]) -> None:

@@ -11,12 +11,14 @@ from execution.admission.repeat import GRANT_S, build_repeat_proposal, operator_
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
+from execution.policy._permissions import Action
 from execution.policy.approvers import approvers_needed, proposers
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
 from execution.store._access import authority
 from execution.store.connection import Connection
 from server._history.lookup import find_status, saga_of
 from server._permissions.operators import approvers_for, check_others_approve, known_operators
+from server._permissions.policy import require
 from server.agent_api.errors import intake_refusal
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
@@ -27,6 +29,7 @@ from server.intents.registry import policy_hash
 async def repeat_command(at: Installation, command_id: str, *, operator: str, reason: str) -> AcceptedProposal:
     """Start the next generation of a command. Raises CommandFailed if admission refuses it."""
     saga = await saga_of(at, command_id)
+    require(at.config.settings, operator, Action.REPEAT, saga.root)
     await _check_others_approve(at, saga, operator)
     now_ms = at.clock.now_ms()
     try:

@@ -11,9 +11,11 @@ from execution.api._undo_requests import undo_request
 from execution.core._calls.undo import ALREADY_UNDONE, UNDER_WAY
 from execution.core.command import Command, parse_params
 from execution.core.states import State
+from execution.policy._permissions import Action
 from execution.proposal import IntakeRefused, Proposer
 from execution.store._objects.undone import undone_by
 from server._history.lookup import saga_of
+from server._permissions.policy import require
 from server._repair.proposals import _check_others_approve, propose
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -43,6 +45,7 @@ async def start_undo(at: Installation, command_id: str, *, operator: str) -> Pro
     """Propose the undo of a command or a plan, or return the one that exists. Raises CommandFailed."""
     saga = await saga_of(at, command_id)
     root_id = saga.root.command_id
+    require(at.config.settings, operator, Action.UNDO, saga.root)
     await _check_others_approve(at, saga, operator)
     try:
         found = await at.store.read(partial(undo_request, catalog=at.catalog, root_id=root_id))

@@ -20,8 +20,7 @@ from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_diges
 from execution.policy.approvers import approvers_needed
 from execution.store._access import authority
 from server._approvals.approvals import RequestScreen
-from server._permissions.approving import is_barred_as_owner
-from server._permissions.operators import approvers_for
+from server._permissions.approving import possible_approvers
 from server._rules.facts import describe_limits, limits_from_example
 from server._rules.fields import _usage_error
 from server._rules.rules import SIMILAR_TO, build_terms
@@ -140,9 +139,7 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
     needs_people = shown.high_risk or approvers_needed(shown.saga) > 1 or is_beyond_rules(root)
     if needs_people or preview_needs_person(shown.subject):
         return None
-    if operator is not None and operator not in approvers_for(at.config.settings, root):
-        return None
-    if operator is not None and is_barred_as_owner(at.config.settings, root, operator):
+    if operator is not None and operator not in possible_approvers(at.config.settings, shown.saga):
         return None
     details, _ = await at.store.read(lambda conn: authority.details_and_risk(conn, root.command_id, root.decision_id))
     if (permission := rule_permission(details, intent.name)) is None:

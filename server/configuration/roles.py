@@ -7,7 +7,7 @@ agents, within the limits in `server._access.own_agents`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from enum import StrEnum
 from types import MappingProxyType
 from typing import Final
@@ -47,6 +47,7 @@ class OperatorVerb(StrEnum):
     FREEZE_OFF = "freeze off"
     WITHDRAW = "withdraw"
     REPEAT = "repeat"
+    UNDO = "undo"
     REVIEW_TAKE = "review take"
     REVIEW_ASSIGN = "review assign"
     REVIEW_RULE = "review rule"
@@ -83,6 +84,7 @@ ROLES: Final[Mapping[OperatorVerb, OperatorRole]] = MappingProxyType(
         OperatorVerb.FREEZE_OFF: OperatorRole.REPAIR,
         OperatorVerb.WITHDRAW: OperatorRole.REPAIR,
         OperatorVerb.REPEAT: OperatorRole.REPAIR,
+        OperatorVerb.UNDO: OperatorRole.REPAIR,
         OperatorVerb.REVIEW_TAKE: OperatorRole.REPAIR,
         OperatorVerb.REVIEW_ASSIGN: OperatorRole.REPAIR,
         OperatorVerb.REVIEW_RULE: OperatorRole.REPAIR,
@@ -97,3 +99,9 @@ ROLES: Final[Mapping[OperatorVerb, OperatorRole]] = MappingProxyType(
     }
 )
 """The role that each action requires."""
+
+
+def verbs_of(roles: Collection[OperatorRole]) -> frozenset[OperatorVerb]:
+    """Return the actions that these roles allow. Approvers can also ask for an undo, on their own systems."""
+    verbs = frozenset(verb for verb, role in ROLES.items() if role in roles)
+    return verbs | {OperatorVerb.UNDO} if OperatorRole.APPROVE in roles else verbs

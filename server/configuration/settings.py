@@ -189,6 +189,8 @@ class OperatorSection(ConfigSection):
     """Limit the `approve` and `use` roles to these sites, services or places."""
     use_systems: tuple[str, ...] | None = None
     """Give the `use` role these systems (`*` for all) instead of those in `intents` and `sites`."""
+    confirmed_access: tuple[str, ...] = ()
+    """Decisions that someone else signed for this person's agents, and that this person confirmed in the console."""
     sso: LinkSection | None = None
     """The person's account at the single sign-on provider."""
 

@@ -16,6 +16,7 @@ from starlette.responses import Response
 from execution.core._plans.groups import is_group, listed_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command
+from execution.policy._permissions import Action
 from execution.proposal import CommandView
 from execution.store._commands import registry
 from execution.store._commands.registry import PageCursor
@@ -24,7 +25,7 @@ from execution.store.connection import Connection
 from execution.views._jobs import find_jobs, kinds_of_plan
 from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
 from server._history.change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes
-from server._permissions.operators import approvers_for
+from server._permissions.policy import may
 from server.console._undo import undo_offer
 from server.console.rendering import OperatorRequest, render_page
 
@@ -158,8 +159,8 @@ async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zon
     if view.undone_by or _result_of(root, view) in ("open", "stopped"):
         offers_undo = False
     elif len(calls) > CHECKED_CALLS_MAX:
-        is_approver = visit.operator in approvers_for(visit.at.config.settings, root)
-        offers_undo = is_approver and view.state in ("SUCCESS", "PARTLY_DONE")
+        may_undo = may(visit.at.config.settings, visit.operator, Action.UNDO, root)
+        offers_undo = may_undo and view.state in ("SUCCESS", "PARTLY_DONE")
     else:
         offers_undo = await undo_offer(visit, root) is None
     written_at_ms = await visit.at.store.read(partial(_last_write_ms, root))

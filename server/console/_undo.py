@@ -13,15 +13,14 @@ from execution.core._plans.groups import is_group
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
+from execution.policy._permissions import Action
 from server._approvals.approvals import load_last_request
 from server._history.lookup import saga_of
-from server._permissions.operators import approvers_for
+from server._permissions.policy import may
 from server._repair.undo import start_undo, undo_obstacle
-from server.configuration.roles import ROLES, OperatorVerb
 from server.console._approvals.queue import change_shown
 from server.console._layout.change import Change
 from server.console.rendering import OperatorRequest
-from server.exits import CommandFailed, ExitCode
 
 _PREVIEW_WAIT_S: Final = 5.0
 _POLL_S: Final = 0.05
@@ -29,7 +28,8 @@ _POLL_S: Final = 0.05
 
 async def undo_offer(visit: OperatorRequest, root: Command) -> str | None:
     """Return None if the operator can undo the command. Otherwise return why not, or "" to say nothing."""
-    return await undo_obstacle(visit.at, root.command_id) if root.is_terminal and _may_undo(visit, root) else ""
+    is_offered = root.is_terminal and may(visit.at.config.settings, visit.operator, Action.UNDO, root)
+    return await undo_obstacle(visit.at, root.command_id) if is_offered else ""
 
 
 def undo_outlook(visit: OperatorRequest, saga: SagaState) -> UndoOutlook | None:
@@ -52,10 +52,7 @@ async def undone_call(visit: OperatorRequest, root: Command) -> Change | None:
 
 async def request_undo(visit: OperatorRequest, _: Mapping[str, str]) -> str:
     """Propose the undo and open its approval. If no worker has made its diff yet, open its status instead."""
-    root = (await saga_of(visit.at, visit.request.path_params["command_id"])).root
-    if not _may_undo(visit, root):
-        raise CommandFailed("role_missing", "You cannot undo this command.", "Ask one of its approvers.", ExitCode.AUTH)
-    undo = await start_undo(visit.at, root.command_id, operator=PERSON + visit.operator)
+    undo = await start_undo(visit.at, visit.request.path_params["command_id"], operator=PERSON + visit.operator)
     for _poll in range(int(_PREVIEW_WAIT_S / _POLL_S)):
         saga = await saga_of(visit.at, undo.command_id)
         if saga.approvals or saga.root.is_terminal:
@@ -63,9 +60,3 @@ async def request_undo(visit: OperatorRequest, _: Mapping[str, str]) -> str:
         await asyncio.sleep(_POLL_S)
     is_pending = any(approval.state is ApprovalState.PENDING for approval in saga.approvals)
     return f"/{'approvals' if is_pending else 'commands'}/{undo.command_id}"
-
-
-def _may_undo(visit: OperatorRequest, root: Command) -> bool:
-    settings = visit.at.config.settings
-    repairs = ROLES[OperatorVerb.REPEAT] in settings.operator[visit.operator].roles
-    return repairs or visit.operator in approvers_for(settings, root)

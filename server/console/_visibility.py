@@ -16,7 +16,7 @@ from execution.store._approvals import pending
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from server._approvals.approvals import RequestScreen
-from server.configuration.roles import OperatorRole
+from server.configuration.roles import OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 
@@ -25,7 +25,7 @@ _FOR_EVERYONE: Final = (
     *("/people", "/passkeys", "/passkeys/only", "/passkeys/link", "/connect", "/connect/{decision_id}"),
     *("/commands/{command_id}", "/commands/{command_id}/changes", "/commands/{command_id}/changes.csv"),
     *("/approvals/{command_id}", "/previews/{command_id}", "/pictures/{command_id}", "/withdrawals/{command_id}"),
-    "/reviews/{review_id}",
+    *("/reviews/{review_id}", "/approvals/{command_id}/agent"),
 )
 _FOR_APPROVERS: Final = (
     *("/sign/{act_id}", "/rejections", "/rejections/{act_id}", "/rules", "/rules/{act_id}", "/undo/{command_id}"),
@@ -39,7 +39,7 @@ async def check_route(visit: OperatorRequest) -> None:
     """Raise CommandFailed unless the person may use this route, and see the command or review that it names."""
     if visit.viewer.sees_all:
         return
-    is_approver = OperatorRole.APPROVE in visit.at.config.settings.operator[visit.operator].roles
+    is_approver = OperatorVerb.APPROVE in visit.verbs
     routes = (*_FOR_EVERYONE, *_FOR_APPROVERS) if is_approver else _FOR_EVERYONE
     is_listed = any(_PATTERNS[route].fullmatch(visit.request.scope["path"]) for route in routes)
     if not is_listed or not await visit.at.store.read(lambda conn: _sees_subject(visit, conn)):

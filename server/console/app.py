@@ -30,7 +30,7 @@ from server.console import _pictures, _rejections, pages, signing
 from server.console._access import AccessPages
 from server.console._approvals import export, queue
 from server.console._approvals.all_changes import all_changes_csv, all_changes_page
-from server.console._approvals.own_proposals import withdraw_proposal
+from server.console._approvals.own_proposals import confirm_agent, withdraw_proposal
 from server.console._approvals.pending import load_attention
 from server.console._approvals.preview import preview_page, serve_picture
 from server.console._inbox import inbox_page
@@ -124,6 +124,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/queue", door.guard_form(queue.approve_selection), methods=["POST"]),
         Route("/undo/{command_id}", door.guard_form(request_undo), methods=["POST"]),
         Route("/withdrawals/{command_id}", door.guard_form(withdraw_proposal), methods=["POST"]),
+        Route("/approvals/{command_id}/agent", door.guard_form(confirm_agent), methods=["POST"]),
         Route("/rejections", door.guard_form(_rejections.prepare_rejections), methods=["POST"]),
         Route("/rejections/{act_id}", door.guard_page(_rejections.rejections_page), methods=["GET"]),
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),

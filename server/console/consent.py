@@ -149,7 +149,7 @@ class ConsentPages:
 
 
 def _is_issuer(visit: OperatorRequest) -> bool:
-    return OperatorRole.ISSUE in visit.at.config.settings.operator[visit.operator].roles
+    return OperatorVerb.DECISION_OPEN in visit.verbs
 
 
 def _is_own_agent(visit: OperatorRequest) -> bool:

@@ -16,12 +16,17 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from execution.core._person import agent_with_person, person_of, requester_of, undo_requester_of
+from execution.core.command import Command
+from execution.policy._permissions import Action
 from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
 from server._approvals.call_summary import summarize_call
 from server._history.event_text import event_summary
+from server._permissions.approving import unconfirmed_signers
+from server._permissions.policy import refusal_of
 from server._permissions.viewer import Viewer
+from server.configuration.roles import OperatorVerb, verbs_of
 from server.console._layout import times, wording
 from server.console._layout.call_tables import with_tables
 from server.console.sessions import ConsoleSession
@@ -60,6 +65,15 @@ class OperatorRequest:
     def viewer(self) -> Viewer:
         """What the operator may see."""
         return Viewer.named(self.at.config.settings, self.operator)
+
+    @property
+    def verbs(self) -> frozenset[OperatorVerb]:
+        """The actions that the operator's roles allow."""
+        return verbs_of(self.at.config.settings.operator[self.operator].roles)
+
+    def refusal(self, action: str, root: Command) -> str | None:
+        """Return why the operator may not take this `Action` on the command, or None."""
+        return refusal_of(self.at.config.settings, self.operator, Action(action), root)
 
     @property
     def now_ms(self) -> int:
@@ -124,6 +138,7 @@ _TEMPLATES.globals |= {
     "explain": explain_transport_error,
     "gist": event_summary,
     "person_of": person_of,
+    "unconfirmed_signers": unconfirmed_signers,
     "requester_of": requester_of,
     "undo_requester_of": undo_requester_of,
     "agent_with_person": agent_with_person,

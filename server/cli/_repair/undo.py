@@ -36,7 +36,7 @@ def undo(
         from server._permissions.approving import is_barred_as_owner, whom_to_ask
         from server._repair.undo import start_undo
 
-        async with acting_operator(at, operator, OperatorVerb.REPEAT).attempt(command, reason="undo") as by:
+        async with acting_operator(at, operator, OperatorVerb.UNDO).attempt(command) as by:
             proposed = await start_undo(at, command, operator=by)
         own = proposed.command_id
         view = await find_status(at, own)

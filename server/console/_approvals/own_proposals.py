@@ -1,24 +1,28 @@
-"""Lets a person withdraw what their own agent proposed. The agent could do that too, so it needs no signature."""
+"""Lets a person withdraw their own proposal, or confirm that its agent is theirs. Neither permits a write."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
+from typing import Any
 
 from execution.core._agent_withdrawal import was_approved, withdrawal_obstacle
-from execution.core._person import responsible_person
+from execution.core._person import is_own_change, person_of
 from execution.core._plans.groups import is_group, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import Blocker
 from server._approvals.approvals import explain_refusals
 from server._history.lookup import saga_of
+from server._people.operator_config import edit_config
+from server.configuration.settings import Settings
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 
 
 def is_own(visit: OperatorRequest, root: Command) -> bool:
-    """Whether, on a shared server, the person's agent proposed the command or they asked for it as an undo."""
-    return visit.at.config.settings.team.is_shared and responsible_person(root) == visit.operator
+    """Whether, on a shared server, the person's agent proposed the command or they asked for it themselves."""
+    return visit.at.config.settings.team.is_shared and is_own_change(root, visit.operator)
 
 
 def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | None:
@@ -46,3 +50,18 @@ async def withdraw_proposal(visit: OperatorRequest, _: Mapping[str, str]) -> str
         await visit.at.operations().cancel(saga.root.command_id, operator=PERSON + visit.operator, reason=reason)
     visit.session.told = "The proposal is withdrawn."
     return f"/commands/{saga.root.command_id}"
+
+
+async def confirm_agent(visit: OperatorRequest, _: Mapping[str, str]) -> str:
+    """Record that the command's decision is for the person's own agent, so that its signer can approve."""
+    root = (await saga_of(visit.at, visit.request.path_params["command_id"])).root
+    if person_of(root) != visit.operator:
+        raise CommandFailed("not_your_agent", "Nothing was confirmed. Only the agent's own person can confirm it.")
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        confirmed = {*settings.operator[visit.operator].confirmed_access, root.decision_id}
+        document["operator"][visit.operator]["confirmed_access"] = sorted(confirmed)
+
+    await asyncio.to_thread(edit_config, visit.at.config.home, edit_document)
+    visit.session.told = "You confirmed that this agent is yours."
+    return f"/approvals/{root.command_id}"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
-from execution.core._person import responsible_person
+from execution.core._person import is_own_change
 from execution.core._plans.groups import GROUP, link_of
 from execution.core._principals import PERSON
 from execution.core.states import Blocker, ReviewKind
@@ -20,7 +20,7 @@ from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
 from server._permissions.approving import possible_approvers
 from server._permissions.operators import approvers_for
-from server.configuration.roles import ROLES, OperatorVerb
+from server.configuration.roles import OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.jobs.digest import ALIKE_SHOWN
 
@@ -74,8 +74,7 @@ async def load_attention(visit: OperatorRequest) -> Attention:
 
 def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     at, now_ms = visit.at, visit.now_ms
-    section = at.config.settings.operator[visit.operator]
-    repairs = ROLES[OperatorVerb.REVIEW_RULE] in section.roles
+    repairs = OperatorVerb.REVIEW_RULE in visit.verbs
 
     @cache
     def concerns_operator(command_id: str) -> bool:
@@ -129,7 +128,7 @@ def _own_proposals(
         return []
     listed = {each.command_id for each in approvable}
     roots = (registry.find(conn, each.command_id) for each in waiting if each.command_id not in listed)
-    return [root.command_id for root in roots if root and responsible_person(root) == visit.operator][:LISTED_MAX]
+    return [root.command_id for root in roots if root and is_own_change(root, visit.operator)][:LISTED_MAX]
 
 
 def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:

@@ -15,7 +15,7 @@ async def change_and_read(team, name, system, word, row):
     agent = await team.agent(name)
     await agent.read(f"{system}_sql", sql=f"SELECT '{word}'")
     status = await agent.propose(f"{system}_sql", rename(word, row))
-    assert await team.approve("olivia", status) is None
+    assert await team.approve("ann" if name.startswith("ben") else "ben", status) is None
     assert (await agent.ended(status))["state"] == "SUCCESS"
     return status["command_id"]
 
@@ -64,15 +64,15 @@ async def test_a_route_is_closed_to_limited_people_until_it_is_listed(team, monk
 async def test_a_person_learns_who_can_approve_and_can_withdraw(team):
     ben = await team.console("ben")
     for name, agent_name, approvers in (
-        ("ann", "ann.codex", "ben or olivia"),
-        ("dan", "helper", "ann or ben or olivia"),
+        ("ann", "ann.codex", "ben"),
+        ("dan", "helper", "ann or ben"),
     ):
         agent, console = await team.agent(agent_name), await team.console(name)
         status = await agent.propose("shop_sql", rename(name))
         action = f"/withdrawals/{status['command_id']}"
         page, inbox = await console.proposal(status), await console.get("/")
         assert f"Ask {approvers}." in text(page)
-        assert [form.action for form in forms(page)] == ["/logout", action]
+        assert [form.action for form in forms(page)] == ["/logout", f"/approvals/{status['command_id']}/agent", action]
         assert status["command_id"] in inbox.text
         assert f"approve-{status['command_id']}" not in inbox.text
         assert (await ben.post(action, forms(await ben.proposal(status))[1].fields)).json()["error"] == "not_withdrawn"

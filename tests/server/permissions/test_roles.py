@@ -11,12 +11,13 @@ from server._permissions.operators import approvers_of
 from server.agent_api.gateway import proposer_of
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.configuration.roles import ROLES, OperatorRole, OperatorVerb
+from server.configuration.roles import ROLES, OperatorRole, OperatorVerb, verbs_of
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import NoArtifacts, World, proposal
 from tests.operators import key_of
 
 PAT = "pat"
+
 ALL = "issue", "approve", "repair", "audit"
 
 WORDS: dict[OperatorVerb, tuple[str, ...]] = {
@@ -40,6 +41,7 @@ WORDS: dict[OperatorVerb, tuple[str, ...]] = {
     OperatorVerb.FREEZE_OFF: ("freeze", "off", "--all"),
     OperatorVerb.WITHDRAW: ("withdraw", "cmd_1"),
     OperatorVerb.REPEAT: ("repeat", "cmd_1"),
+    OperatorVerb.UNDO: ("undo", "cmd_1"),
     OperatorVerb.REVIEW_TAKE: ("review", "take", "rev_1"),
     OperatorVerb.REVIEW_ASSIGN: ("review", "assign", "rev_1", OPERATOR),
     OperatorVerb.REVIEW_RULE: ("review", "rule", "rev_1", "present"),
@@ -73,7 +75,7 @@ def test_operator_commands_are_refused_without_the_required_role(desk: Desk, mon
     monkeypatch.chdir(desk.home)
     for verb, words in WORDS.items():
         before = desk.settings.read_text()
-        staffed(desk, *(role for role in ALL if role != ROLES[verb]))
+        staffed(desk, *(role for role in ALL if verb not in verbs_of([OperatorRole(role)])))
         done = desk.remit(*words, "--operator", PAT)
         assert (verb, done.error, done.code) == (verb, "role_missing", 4)
         assert str(ROLES[verb]) in done.document["error"]["message"]

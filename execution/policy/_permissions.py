@@ -1,0 +1,158 @@
+"""Answers "may this person do this?" for the console, the command line and the workers.
+
+A person needs a role that allows the action, and limits that include its target. On a shared server, nobody permits
+a write that they asked for, unless all of its systems allow self-approval. Signatures are verified elsewhere.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final, NamedTuple, assert_never
+
+from execution.core._person import access_signers_of, person_of, repeat_requester_of, undo_requester_of
+from execution.core._principals import PERSON
+from execution.core._reviews.verdicts import FINDINGS
+from execution.core.command import Command, Review
+from execution.core.states import Verdict
+from execution.policy._people import (
+    Approver,
+    Approvers,
+    barred_chain,
+    is_in_chain,
+    is_same_person,
+    names_and_aliases,
+    systems_of,
+)
+
+ROLE_MISSING: Final = "role_missing"
+OUTSIDE_LIMITS: Final = "outside_limits"
+ACCESS_ENDED: Final = "access_ended"
+SIGNED_ACCESS: Final = "signed_access"
+OWN_CHANGE: Final = frozenset({"own_agent", "own_undo", "own_repeat", SIGNED_ACCESS})
+"""The refusals of someone who had a part in asking for the write."""
+CONNECT_OWN_AGENT: Final = "connect own agent"
+"""Stands for the `use` role among a person's permitted verbs."""
+_OPEN_DECISION: Final = "decision open"
+_SEEING_ALL: Final = frozenset({_OPEN_DECISION, "review rule", "audit"})
+"""One verb each of the roles `issue`, `repair` and `audit`."""
+
+
+class Action(StrEnum):
+    """What a person wants to do."""
+
+    PROPOSE = "propose"
+    """Give their own agent access."""
+    READ = "read"
+    APPROVE = "approve"
+    """Approve, directly or by signing a rule."""
+    REJECT = "reject"
+    """Reject a proposal, or withdraw an approval."""
+    RULE = "rule"
+    """Rule on a review, with a verdict that lets nothing new be sent."""
+    RULE_TO_WRITE = "rule to write"
+    REPEAT = "repeat"
+    UNDO = "undo"
+
+
+class Place(NamedTuple):
+    """The target of an action that is not about one command. `person` is whose agent made a read."""
+
+    intent: str
+    site: str
+    person: str = ""
+
+
+def refusal(people: Approvers, name: str, action: Action, target: Command | Place) -> str | None:
+    """Return a code that says why the person (`operator:NAME`) may not do this, or None if they may."""
+    person = people.get(name)
+    if person is None:
+        return "unknown_operator"
+    if person.has_ended:
+        return ACCESS_ENDED
+    match action:
+        case Action.PROPOSE:
+            return _proposal_refusal(person, target)
+        case Action.READ:
+            owner = target.person if isinstance(target, Place) else person_of(target)
+            return None if reads_everything(person) or PERSON + owner == name else _decision_refusal(person, target)
+        case Action.APPROVE if isinstance(target, Command) and "approve" in person.may:
+            return approver_refusal(people, name, target)
+        case Action.APPROVE | Action.REJECT:
+            return _decision_refusal(person, target)
+        case Action.RULE_TO_WRITE if isinstance(target, Command) and "review rule" in person.may:
+            return ownership_refusal(people, name, target)
+        case Action.RULE | Action.RULE_TO_WRITE:
+            return None if "review rule" in person.may else ROLE_MISSING
+        case Action.REPEAT:
+            return None if "repeat" in person.may else ROLE_MISSING
+        case Action.UNDO:
+            return None if "repeat" in person.may else _decision_refusal(person, target)
+        case _:
+            assert_never(action)
+
+
+def approver_refusal(approvers: Approvers, name: str, root: Command) -> str | None:
+    """Like `refusal` for an approval, among people who are known to have the approve role."""
+    approver = approvers.get(name)
+    if is_in_chain(names_and_aliases(name, approvers), barred_chain(root)):
+        return "proposer_cannot_approve"
+    if approver is None:
+        return "unknown_approver"
+    if approver.has_ended:
+        return ACCESS_ENDED
+    return ownership_refusal(approvers, name, root) or (None if approver.covers_command(root) else OUTSIDE_LIMITS)
+
+
+def ownership_refusal(people: Approvers, name: str, root: Command) -> str | None:
+    """Return how the person had a part in asking for the write, if they may therefore not permit it."""
+    person = people.get(name)
+    if person is None or person.self_approval is None:
+        return None
+    parts = (code for code, each in _who_asked(root, person) if each and is_same_person(name, PERSON + each, people))
+    code = next(parts, None)
+    return None if code is None or systems_of(root).issubset(person.self_approval) else code
+
+
+def _who_asked(root: Command, person: Approver) -> list[tuple[str, str]]:
+    """An undo is its requester's alone. Whoever signed an agent's access may hold its token, whatever its name."""
+    if requester := undo_requester_of(root):
+        return [("own_undo", requester)]
+    owner = person_of(root)
+    is_confirmed = (owner, root.decision_id) in person.confirmed_access
+    signers = () if is_confirmed else access_signers_of(root)
+    return [("own_agent", owner), ("own_repeat", repeat_requester_of(root)), *((SIGNED_ACCESS, s) for s in signers)]
+
+
+def ruling_action(root: Command, review: Review, verdict: str | None) -> Action:
+    """Classify a ruling. `continue` only acknowledges a finding if its command has ended."""
+    acknowledges = verdict == Verdict.CONTINUE and review.kind in FINDINGS and root.is_terminal
+    return Action.RULE if acknowledges or verdict in (Verdict.PRESENT, Verdict.ABANDON) else Action.RULE_TO_WRITE
+
+
+def reads_everything(person: Approver) -> bool:
+    """Whether no command or read is hidden from the person."""
+    if person.has_ended:
+        return False
+    is_shared = person.self_approval is not None
+    approves_all = "approve" in person.may and person.intents is None and person.sites is None
+    return (
+        approves_all or not _SEEING_ALL.isdisjoint(person.may) or not (is_shared or person.may == {CONNECT_OWN_AGENT})
+    )
+
+
+def _proposal_refusal(person: Approver, target: Command | Place) -> str | None:
+    if _OPEN_DECISION in person.may:
+        return None
+    if CONNECT_OWN_AGENT not in person.may:
+        return ROLE_MISSING
+    return None if isinstance(target, Place) and person.covers_use(target.intent, target.site) else OUTSIDE_LIMITS
+
+
+def _decision_refusal(person: Approver, target: Command | Place) -> str | None:
+    """Check the approve role and its limits."""
+    if "approve" not in person.may:
+        return ROLE_MISSING
+    is_covered = (
+        person.covers(target.intent, target.site) if isinstance(target, Place) else person.covers_command(target)
+    )
+    return None if is_covered else OUTSIDE_LIMITS
