@@ -73,7 +73,9 @@ def with_plan_readiness(
         return view
     progress = progress_of(plan)
     if plan.root.error_code == NOT_READY:
-        return _after_giving_up(view, progress.unready_at, load_observation(conn, plan.root.command_id))
+        view = _after_giving_up(view, progress.unready_at, load_observation(conn, plan.root.command_id))
+    if plan.root.error_code == NOT_READY or (view.done and view.ending != "completed"):
+        return _with_rollback_readiness(conn, view, now_ms)
     if view.ending == "completed":
         seen = _of_calls(conn, progress, range(1, len(progress.calls) + 1), now_ms)
         if not seen:
@@ -218,6 +220,23 @@ def _after_giving_up(view: CommandView, position: int, seen: Observation | None)
         return view
     view = replace(view, problems=(problem, *view.problems))
     return replace(view, next_action="fix_input", revision_advice=_CORRECT) if view.state == State.FAILED else view
+
+
+def _with_rollback_readiness(conn: Connection, view: CommandView, now_ms: int) -> CommandView:
+    """A rollback stores the earlier state, which does not prove that it works again."""
+    calls = view.group.calls if view.group and view.done else ()
+    seen = {
+        call.position: found
+        for call in calls
+        if call.undo_command_id and (undo := registry.load_saga(conn, call.undo_command_id)).root.ending == "completed"
+        if (found := _current(conn, undo, now_ms)) and not found.readiness.is_superseded
+    }
+    position = _worst(seen) if seen else 0
+    if not position or (readiness := seen[position].readiness).state is ReadinessState.READY:
+        return view
+    said = f"{view.say_to_user} The undo of call {position} {_PHRASES[readiness.state]}. {readiness.reason}".rstrip()
+    view = replace(view, say_to_user=said, messages=(*view.messages, *_messages(f"call_{position}", readiness)))
+    return view if readiness.state is ReadinessState.PENDING else replace(view, next_action="tell_user")
 
 
 def _messages(step: str, readiness: Readiness) -> tuple[SystemMessage, ...]:

@@ -23,7 +23,7 @@ from adapters._kubernetes.preview.adoption import (
     ordinals,
 )
 from adapters._kubernetes.preview.dependents import Dependent, Dependents, find_dependents, list_metadata
-from adapters._kubernetes.workloads.rollouts import WORKLOADS
+from adapters._kubernetes.workloads.rollouts import WORKLOADS, waits_for_each_pod
 from remit import Rejected
 
 NAMED_MAX: Final = 5
@@ -54,6 +54,9 @@ async def undo_outlook(call: KubeCall, draft: Draft) -> list[str]:
         notes.append("An undo deletes it alone. Its pods keep running, and those that it replaced do not come back.")
     if not draft.address.kind.is_built_in and any(each.path.startswith("spec.") for each in draft.changed_fields):
         notes.append("An undo restores these fields, but may not reverse what its operator has done in the meantime.")
+    changes_pods = any(each.path.startswith("spec.template") for each in draft.changed_fields)
+    if changes_pods and waits_for_each_pod(draft.address.kind, draft.after):
+        notes.append("If a new pod does not become ready, an undo restores the template, but you must delete that pod.")
     if draft.address.kind.label != "StatefulSet" or not dig(draft.after, "spec", "volumeClaimTemplates"):
         return notes
     if draft.before is None and deletes_claims(draft.after, "whenDeleted") and not adopted:

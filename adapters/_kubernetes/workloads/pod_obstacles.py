@@ -18,6 +18,7 @@ _LOOP_RESTARTS_MIN: Final = 2
 class Cause(StrEnum):
     """Why a rollout is stuck, as people are told. The most specific cause comes first."""
 
+    OLD_POD = "A broken pod of an earlier revision blocks it. Delete that pod."
     IMAGE = "An image cannot be pulled."
     MEMORY = "A container runs out of memory."
     CRASH = "A container keeps crashing."

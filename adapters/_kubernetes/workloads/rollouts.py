@@ -141,8 +141,23 @@ async def rollout_obstacle(api: Api, address: Address, stored: Object) -> Obstac
         counts = counts_of(address.kind, stored)
         if counts.existing < counts.wanted:
             found += await creation_failures(api, address, stored, pods)
+        found += _blocking_old_pods(address.kind, stored, pods)
         pods = list(_without_replaced(address.kind, stored, pods))
     return clearest([*found, *(each for pod in filter(is_active, pods) for each in pod_obstacles(pod))])
+
+
+def waits_for_each_pod(kind: Kind, content: Object | None) -> bool:
+    """Whether the workload replaces no pod while one is not ready, not even that one."""
+    is_ordered = dig(content, "spec", "podManagementPolicy") != "Parallel"
+    return kind.label == "StatefulSet" and is_ordered and dig(content, "spec", "updateStrategy", "type") != "OnDelete"
+
+
+def _blocking_old_pods(kind: Kind, stored: Object, pods: list[Object]) -> list[Obstacle]:
+    if not waits_for_each_pod(kind, stored):
+        return []
+    wanted = dig(stored, "status", "updateRevision")
+    old = (pod for pod in pods if dig(pod, "metadata", "labels", "controller-revision-hash") != wanted)
+    return [Obstacle(Cause.OLD_POD, each.detail) for pod in filter(is_active, old) for each in pod_obstacles(pod)]
 
 
 async def selected(

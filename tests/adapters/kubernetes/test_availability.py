@@ -89,6 +89,18 @@ async def test_a_plan_stops_at_the_first_replacement_that_fails_and_raises_an_al
         assert (alert.kind, alert.pages[0][-1]) == ("commands.stuck", ended["command_id"])
 
 
+async def test_a_rollback_says_that_a_broken_pod_of_a_stateful_set_must_be_deleted(desk, shop):
+    ready_pods(shop, of_kind("StatefulSet", replicas=2, podManagementPolicy="OrderedReady"), 2)
+    async with followed(desk) as agent:
+        waiting = await agent.plan(call("prod_patch", **new_image("web:crash", kind="sts", wait_ready_seconds=3)))
+        assert "you must delete that pod" in await agent.page(waiting)
+        await agent.approve(waiting)
+        stuck = await status_with(agent, waiting, "The undo of call 1 is stuck. A broken pod of an earlier revision")
+        assert (stuck["state"], stuck["next_action"], "Pod web-1" in message(stuck)) == ("FAILED", "tell_user", True)
+        await agent.run("prod_delete", pod("web-1"))
+    wait_until(lambda: ready_images(shop) == ["web:1", "web:1"], timeout_s=60)
+
+
 async def test_a_plan_replaces_the_pods_one_at_a_time(desk, shop, kubelet):
     quorum(shop)
     async with followed(desk) as agent:
