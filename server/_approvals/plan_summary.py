@@ -147,14 +147,14 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
     if len(members) == 1 and first.count == 1:
         text = _single_change(call, first, folder)
         is_own_diff = first.action is ChangeAction.CHANGE and len(changes_of(call).changes) == 1
-        detail = _excerpt(call) if is_own_diff else ""
+        detail = _excerpt(call.diff) if is_own_diff else ""
     else:
         text = _several_changes(call, changes, folder)
         names = [_short_name(change) or each.title for each, change in members if change.count == 1]
         more = sum(change.count for change in changes) - len(names[:NAMED_MAX])
         detail = ", ".join(names[:NAMED_MAX]) + (f" and {more:,} more" if more and names else "")
-        if first.action is ChangeAction.CHANGE and (excerpt := _excerpt(call)):
-            detail = f"For example, {names[0] if names else call.title}: {excerpt}"
+        if first.action is ChangeAction.CHANGE and (excerpt := _excerpt(_own_diff(call, first))):
+            detail = f"For example, {_short_name(first) if first.count == 1 and first.name else call.title}: {excerpt}"
     return SummaryLine(action=first.action, text=text, detail=detail, position=call.position)
 
 
@@ -192,9 +192,18 @@ def _short_name(change: Change) -> str:
     return shorten_title(f"{old} → {new}" if new and new != old else old, _EXCERPT_CHARS_MAX)
 
 
-def _excerpt(call: CallView) -> str:
+def _own_diff(call: CallView, change: Change) -> str:
+    """Return the part of a call's diff that shows one of its changes."""
+    if len(changes_of(call).changes) == 1:
+        return call.diff
+    heading = f" {change.kind} {change.name} @@"
+    file_names, *parts = re.split(r"^(?=@@ )", call.diff, flags=re.MULTILINE)
+    return next((file_names + part for part in parts if part.partition("\n")[0].endswith(heading)), "")
+
+
+def _excerpt(diff: str) -> str:
     """Quote the first changed line of a diff, and count the others."""
-    removed, added = changed_lines(call.diff)
+    removed, added = changed_lines(diff)
     old, new = (f"“{shorten_title(lines[0], _EXCERPT_CHARS_MAX)}”" if lines else "" for lines in (removed, added))
     text = f"{old} → {new}" if old and new else f"adds {new}" if new else f"removes {old}" if old else ""
     return f"{text} (+{len(added):,} −{len(removed):,} lines)" if max(len(removed), len(added)) > 1 else text
