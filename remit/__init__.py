@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from execution.api._compare import compare
     from execution.api._connector import Call, Connector, Done, Fact, Incomplete, Preview, Read, Undo, Write
     from execution.api._credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
-    from execution.api._secrecy import Judgment, Secrecy, judge_values
+    from execution.api._secrecy import Judgment, Secrecy, is_secret_name, judge_values
     from execution.api.model import (
         Check,
         Compensation,
@@ -125,6 +125,7 @@ __all__ = [
     "Write",
     "compare",
     "find_secrets",
+    "is_secret_name",
     "judge_values",
     "mask_credentials",
     "parse_object",

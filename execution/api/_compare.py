@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from execution.api._watch import for_journal
 from execution.api.model import Context, Result
-from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of
+from execution.api.redaction import contains_secret, mask_both, masks_in, never_saved, secrets_of
 from execution.core._calls.check_fields import DIFF_FIELD as DIFF_FIELD
 from execution.core._calls.check_fields import WARNING_FIELD
 from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
@@ -47,17 +47,24 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     reading = reading if reading.missing else Reading.of(before)
     require_safe_write(ctx, reading, _as_diffable_text(proposed))
     digest = hashlib.sha256(json.dumps([ctx.key, current is None, before]).encode()).hexdigest()
-    data = {DIFF_FIELD: _diff(ctx, current, proposed, "current (missing or unreadable)"), "digest": digest}
-    warning = _warning(ctx, reading, is_saved=False)
+    secrets = secrets_of(ctx.settings)
+    label = "current (missing or unreadable)"
     signed = ctx.results.get(ctx.step)
-    if not warning or (signed is not None and signed.data == data):  # as a release without warnings has signed it
-        return own_result(ctx, data)
-    return own_result(ctx, {**({} if unreadable else data), WARNING_FIELD: warning})
+    if signed is not None and signed.data.get("digest") == digest:
+        # Earlier releases masked less, and the first of them gave no warning.
+        former = {DIFF_FIELD: _diff(never_saved(secrets), current, proposed, label), "digest": digest}
+        former_warning = _warning(never_saved(secrets), reading, is_saved=False)
+        if signed.data in (former, {**former, WARNING_FIELD: former_warning}):
+            return own_result(ctx, signed.data)
+    data = {DIFF_FIELD: _diff(secrets, current, proposed, label), "digest": digest}
+    if warning := _warning(secrets, reading, is_saved=False):
+        return own_result(ctx, {**({} if unreadable else data), WARNING_FIELD: warning})
+    return own_result(ctx, data)
 
 
 def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     """Return only the diff, for two values that are known to be exact."""
-    return own_result(ctx, {DIFF_FIELD: _diff(ctx, current, proposed, "current (does not exist)")})
+    return own_result(ctx, {DIFF_FIELD: _diff(secrets_of(ctx.settings), current, proposed, "current (does not exist)")})
 
 
 def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
@@ -73,9 +80,10 @@ def describe_write(
     sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
     """
     data = {}
+    secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
-        data[DIFF_FIELD] = _diff(ctx, *sides, "current (does not exist)")
-    if warning := _warning(ctx, reading, is_saved=is_saved):
+        data[DIFF_FIELD] = _diff(secrets, *sides, "current (does not exist)")
+    if warning := _warning(secrets, reading, is_saved=is_saved):
         data[WARNING_FIELD] = warning
     return data
 
@@ -99,15 +107,14 @@ def edit_digest(ctx: Context[Any, Any], current: object, proposed: object) -> st
     return Reading.of([change_digest(_as_diffable_text(current), _as_diffable_text(proposed)), unsaved]).digest
 
 
-def _warning(ctx: Context[Any, Any], reading: Reading, *, is_saved: bool) -> str:
+def _warning(secrets: Collection[str], reading: Reading, *, is_saved: bool) -> str:
     if reading.missing:
         unguarded = "" if reading.digest else " Remit also cannot tell if someone changes it before the write."
         return (
             f"Remit does not know the current content, because {reading.missing}. "
             f"Whatever this call replaces is lost for good.{unguarded}"
         )
-    secrets = secrets_of(ctx.settings)
-    if contains_secret(reading.value, secrets):
+    if contains_secret(reading.value, never_saved(secrets) if is_saved else secrets):
         return (
             "The current content has a secret, which Remit neither shows nor saves. The diff may hide a change of it, "
             "and whatever this call replaces is lost for good."
@@ -116,9 +123,8 @@ def _warning(ctx: Context[Any, Any], reading: Reading, *, is_saved: bool) -> str
     return f"This cannot be undone. Remit does not save the current content, because {unsaved}." if unsaved else ""
 
 
-def _diff(ctx: Context[Any, Any], current: object, proposed: object, label_of_absent: str) -> str:
-    secrets = secrets_of(ctx.settings)
-    old, new = (mark_tabs_and_crlf(mask_secrets(_as_diffable_text(each), secrets)) for each in (current, proposed))
+def _diff(secrets: Collection[str], current: object, proposed: object, label_of_absent: str) -> str:
+    old, new = map(mark_tabs_and_crlf, mask_both(_as_diffable_text(current), _as_diffable_text(proposed), secrets))
     diff = "\n".join(
         unified_diff(old, new, (label_of_absent if current is None else "current", "proposed"), whole=True)
     )

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from itertools import repeat
+from operator import eq
 from typing import Final
 
-from execution.api._secrets.key_files import credential_spans
+from execution.api._secrets.key_files import Span, credential_spans
+from execution.api._secrets.scan import secret_spans
 
 CREDENTIAL_MASK: Final = "[redacted:credential]"
+NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 
 
 def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
@@ -14,10 +19,15 @@ def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
 
     Args:
         text: A single value, or a document such as JSON, YAML, a configuration file, a command line or a log.
-        name: The column, setting or variable that holds the text, if there is one.
+        name: The column, setting or variable that holds the text. With a name, the text counts as data, where a plain
+            word can be a password and a long random value is a secret. Without one, it may be prose or source code.
     """
-    spans: list[tuple[int, int]] = []
-    for start, end in sorted(credential_spans(text)):
+    return _merged(secret_spans(text, name))
+
+
+def _merged(found: Iterable[Span]) -> list[Span]:
+    spans: list[Span] = []
+    for start, end in sorted(found):
         if spans and start < spans[-1][1]:
             spans[-1] = (spans[-1][0], max(end, spans[-1][1]))
         else:
@@ -27,14 +37,33 @@ def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
 
 def mask_credentials(text: str) -> str:
     """Replace each secret that `find_secrets` finds with `CREDENTIAL_MASK`."""
+    return _replaced(text, find_secrets(text), repeat(CREDENTIAL_MASK))
+
+
+def mask_keys(text: str) -> str:
+    """Mask only private keys, kubeconfig credentials and authorization values."""
+    return _replaced(text, _merged(credential_spans(text)), repeat(CREDENTIAL_MASK))
+
+
+def mask_new_text(old: str, new: str) -> str:
+    """Mask the second text of a diff, and mark each secret that differs, so that the diff shows its line."""
+    earlier = [old[start:end] for start, end in find_secrets(old)]
+    spans = find_secrets(new)
+    later = [new[start:end] for start, end in spans]
+    known = set(earlier)
+    are_kept = map(eq, earlier, later) if len(earlier) == len(later) else (each in known for each in later)
+    return _replaced(new, spans, (CREDENTIAL_MASK if is_kept else NEW_VALUE_MASK for is_kept in are_kept))
+
+
+def _replaced(text: str, spans: Iterable[Span], masks: Iterable[str]) -> str:
     parts = []
     position = 0
-    for start, end in find_secrets(text):
-        parts += [text[position:start], CREDENTIAL_MASK]
+    for (start, end), mask in zip(spans, masks, strict=False):
+        parts += [text[position:start], mask]
         position = end
     return "".join([*parts, text[position:]])
 
 
 def contains_credential(text: str) -> bool:
     """Whether `mask_credentials` would change the text."""
-    return bool(find_secrets(text))
+    return any(secret_spans(text, ""))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from execution.api._watch import Watch, for_journal
+from execution.api._watch import Watch, stored_readings
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
 from execution.api.redaction import secrets_of
 from execution.core._calls.check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
@@ -27,8 +27,7 @@ async def read_for_restore(
 ) -> Readings:
     """Read a step's objects in the form in which they may be stored. Raises Unprepared."""
     ctx = await binding.context(name, ports, context)
-    secrets = secrets_of(ctx.settings)
-    return {key: for_journal(each, secrets) for key, each in (await watch.read(ctx)).items()}
+    return stored_readings(binding.intent, await watch.read(ctx), secrets_of(ctx.settings))
 
 
 def has_only_placeholders(context: StepContext) -> bool:

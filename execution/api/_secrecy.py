@@ -3,11 +3,42 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
+from typing import Final
 
 from execution.api._credentials import find_secrets
+from execution.api._secrets.formats import PASSWORD_HASH
+from execution.api._secrets.names import Naming, is_secret_table, naming_of, words
+from execution.api._secrets.names import is_secret_name as is_secret_name
+from execution.api._secrets.randomness import UUID, is_generated_key, is_random
+from execution.api._secrets.values import is_literal
+
+VALUE_CHARS_MAX: Final = 16_384
+_LONG_CHARS: Final = 48
+"""Longer than a commit hash."""
+_MOST: Final = 0.6
+_SWITCH: Final = re.compile(r"[01tfyn]|true|false", re.IGNORECASE)
+_DOCUMENT: Final = re.compile(r'\s*+(?:\{\s*+"|\[|"?---|[aO]:\d++:|<)|(?!-----)[^\n]*+\n.')
+_CIPHERTEXT: Final = re.compile(
+    r"(?:[0-9a-f]{24,}+[:.$]){1,2}[0-9a-f]{16,}+|[\w+/=]{16,}+--[\w+/=]{16,}+(?:--[\w+/=]++)?"
+)
+_SHARED_COLUMN: Final = re.compile(r"(^|_)(value|val|body|content|text|message|description|comment|notes?)$")
+"""Such a column holds unrelated values, so one row says little about the others."""
+_LINK_COLUMN: Final = re.compile(r"(^|_)(slug|link|code|invite|share|ticket|challenge|verifier|headers)$")
+_DIGEST_COLUMN: Final = re.compile(r"(^|_)(sha\d*|md5|digest|hash|hashed)$")
+_ACCOUNT_TABLE: Final = re.compile(r"(^|_)(users?|accounts?|customers?|members?|admins?|logins?|auth|api|clients?)$")
+_ACCESS_TABLE: Final = re.compile(r"(^|_)(encrypted|secrets?|reset|recovery|magic|shares?|shared|oauth\d?|api)(_|$)")
+_LINK_TABLE: Final = re.compile(r"(^|_)(reset|recovery|magic)(_|$)")
+_ACCESS_WORD: Final = re.compile(
+    r"(^|_)(auth|code|pin|scratch|recover\w*|invit\w+|verif\w+|confirm\w*|login|security)_"
+)
+_SESSION_COLUMN: Final = re.compile(r"(^|_)sess(ion)?_?id$")
+# CUIDs, ULIDs and object IDs.
+_SORTABLE_ID: Final = re.compile(r"c[a-z0-9]{24}|[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{24}")
+_REFERENCE: Final = re.compile(r"[a-z]{2,8}_[A-Za-z0-9]+")
 
 
 class Secrecy(Enum):
@@ -35,8 +66,105 @@ def judge_values(name: str, values: Iterable[str], *, container: str = "", is_ke
         container: The name of its table.
         is_key: Whether it is a primary or a foreign key.
     """
-    if re.search(r"(password|secret|token)$", name.lower()):
+    sample = [text for value in values if (text := _as_text(value))]
+    column, table = words(name).strip("_"), words(container)
+    if sample and all(map(_SWITCH.fullmatch, sample)):
+        return Judgment(Secrecy.ORDINARY, "holds only switches")
+    if _is_named_secret(name, container):
         return Judgment(Secrecy.SECRET, "named like a secret")
-    if any(find_secrets(value, name=name) for value in values):
-        return Judgment(Secrecy.SECRET, "holds credentials")
+    sample = [text for text in sample if is_literal(text) or "://" in text]
+    if not sample:
+        if naming_of(name) is Naming.SUSPECT and not is_key:
+            return Judgment(Secrecy.UNSURE, "its name suggests a secret, but it has no values to judge")
+        return Judgment(Secrecy.ORDINARY, "no sign of a secret")
+    if reason := _format_reason(column, sample) or _randomness_reason(column, table, sample, is_key=is_key):
+        return Judgment(Secrecy.SECRET, reason)
+    if any(find_secrets(text, name="id" if is_key else name) for text in sample):
+        return Judgment(Secrecy.UNSURE, "some values contain a secret")
+    is_unexplained = not is_key and naming_of(name) is not Naming.HARMLESS
+    if is_unexplained and _most(sample, _may_be_digest):
+        return Judgment(Secrecy.UNSURE, "holds long random text, which may be digests")
     return Judgment(Secrecy.ORDINARY, "no sign of a secret")
+
+
+def _as_text(value: str) -> str:
+    """PostgreSQL returns binary data in hexadecimal."""
+    text = value[:VALUE_CHARS_MAX].strip()
+    if text.startswith("\\x"):
+        with suppress(ValueError):
+            return bytes.fromhex(text[2:]).decode()
+    return text
+
+
+def _is_named_secret(name: str, container: str) -> bool:
+    if is_secret_name(name, container=container):
+        return True
+    if words(name) == "community":
+        return "snmp" in container.lower()
+    is_glued = re.search(r"(password|passwd|passphrase|secret|token|psk|community|cookie)\d*$", name.lower())
+    return bool(is_glued) and naming_of(name) in (Naming.PASSWORD, Naming.SECRET)
+
+
+def _most(sample: Sequence[str], test: Callable[[str], object]) -> bool:
+    return sum(bool(test(text)) for text in sample) >= len(sample) * _MOST
+
+
+def _is_identifier(text: str) -> bool:
+    return bool(UUID.fullmatch(text) or _SORTABLE_ID.fullmatch(text))
+
+
+def _may_be_digest(text: str) -> bool:
+    return is_random(text, 24) and not (_is_identifier(text) or _REFERENCE.fullmatch(text))
+
+
+def _format_reason(column: str, sample: Sequence[str]) -> str:
+    """Documents and settings stay readable, because their secrets can be masked one by one."""
+    if _most(sample, PASSWORD_HASH.fullmatch):
+        return "holds password hashes"
+    if _SHARED_COLUMN.search(column) and not all(map(find_secrets, sample)):
+        return ""
+    if any("PRIVATE KEY" in text and text.startswith("-----") and find_secrets(text) for text in sample):
+        return "holds private keys"
+    if _most(sample, _CIPHERTEXT.fullmatch):
+        return "holds encrypted or salted values"
+    if column.endswith(("cookie", "cookies")) and any("=" in text for text in sample):
+        return "holds cookies"
+    if _most(sample, lambda text: not _DOCUMENT.match(text) and " " not in text and find_secrets(text)):
+        return "holds URLs with a credential" if "://" in sample[0] else "holds tokens of a known format"
+    return ""
+
+
+def _randomness_reason(column: str, table: str, sample: Sequence[str], *, is_key: bool) -> str:
+    naming = naming_of(column)
+    is_about_access = is_secret_table(table) or bool(_ACCESS_TABLE.search(table))
+
+    def most_are_random(chars_min: int) -> bool:
+        return _most(sample, lambda text: is_random(text, chars_min) and not _is_identifier(text))
+
+    if _SESSION_COLUMN.search(column) or (column == "id" and re.search(r"(^|_)sessions?$", table)):
+        return "holds the IDs of login sessions" if most_are_random(20) else ""
+    if column == "id" and _LINK_TABLE.search(table):
+        is_link = _most(sample, lambda text: is_random(text, 20) and not UUID.fullmatch(text))
+        return "its random IDs can be the links that give access" if is_link else ""
+    if _DIGEST_COLUMN.search(column):
+        is_of_secret = (
+            is_about_access or _ACCESS_WORD.search(column) or (column == "hash" and _ACCOUNT_TABLE.search(table))
+        )
+        return "holds digests of keys or passwords" if is_of_secret and most_are_random(20) else ""
+    if re.search(r"(^|_)pin$", column) and _most(sample, re.compile(r"\d{4,8}").fullmatch):
+        return "holds PINs"
+    if naming is Naming.HARMLESS or (is_key and naming is Naming.NEUTRAL and not is_about_access):
+        return ""
+    if column.endswith("value") and re.search(r"(^|_)(variables?|vars|env)$", table):
+        return "holds variables, some with random values" if any(is_random(text, 12) for text in sample) else ""
+    if naming is not Naming.NEUTRAL or is_about_access or _LINK_COLUMN.search(column) or _ACCESS_WORD.search(column):
+        has_uuids = _most(sample, UUID.fullmatch) and (is_about_access or naming is not Naming.NEUTRAL)
+        is_short_key = _most(sample, lambda text: is_generated_key(text, 12))
+        if (
+            most_are_random(16)
+            or is_short_key
+            or (has_uuids and not is_key and column.endswith(("key", "code", "link")))
+        ):
+            return "holds random text under a name that suggests a secret"
+    is_long = _most(sample, lambda text: is_generated_key(text) or (text.isalnum() and is_random(text, _LONG_CHARS)))
+    return "holds long random text" if is_long else ""

@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from execution.api.model import Check, Compensation, Context, Intent
-from execution.api.redaction import contains_secret
+from execution.api.redaction import contains_secret, never_saved
 from execution.core._calls.readings import Reading, Readings
 
 VALUE_BYTES_MAX: Final = 1024 * 1024
 AnyContext = Context[Any, Any]
 
 
-def for_journal(reading: Reading, secrets: Collection[str]) -> Reading:
+def for_journal(reading: Reading, secrets: Collection[str], *, has_undo: bool = True) -> Reading:
     """Return the reading without its value if that must not be stored."""
     try:
         text = reading.value if isinstance(reading.value, str) else json.dumps(reading.value, ensure_ascii=False)
@@ -24,7 +24,14 @@ def for_journal(reading: Reading, secrets: Collection[str]) -> Reading:
         return reading.without_value("it is not valid Unicode")
     if size > VALUE_BYTES_MAX:
         return reading.without_value("it is larger than 1 MiB")
-    return reading.without_value("it contains a secret") if contains_secret(reading.value, secrets) else reading
+    has_secret = contains_secret(reading.value, never_saved(secrets) if has_undo else secrets)
+    return reading.without_value("it contains a secret") if has_secret else reading
+
+
+def stored_readings(intent: Intent, readings: Readings, secrets: Collection[str]) -> Readings:
+    """Return the readings of an intent's objects in the form in which they may be stored."""
+    has_undo = isinstance(intent, WatchedIntent) and intent.inverse is not None
+    return {name: for_journal(each, secrets, has_undo=has_undo) for name, each in readings.items()}
 
 
 class Watch(Protocol):

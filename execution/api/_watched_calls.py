@@ -14,7 +14,7 @@ from functools import partial
 from typing import Final
 
 from execution.api._restored_calls import find_restored_write, has_only_placeholders, read_for_restore
-from execution.api._watch import Watch, for_journal
+from execution.api._watch import Watch, stored_readings
 from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
@@ -102,8 +102,7 @@ class WatchedBinding(BoundIntent):
         inner = await super()._prepare_request(operation, ctx, context, ports)
         request = _ReadBackRequest(inner, partial(self._read_back, ctx, context.command_id, before))
         if before is not None:
-            secrets = secrets_of(ctx.settings)
-            request.before = to_document({name: for_journal(each, secrets) for name, each in before.items()})
+            request.before = to_document(stored_readings(self.intent, before, secrets_of(ctx.settings)))
         return request
 
     async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:

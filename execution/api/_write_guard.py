@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from execution.api._compare import edit_digest, require_safe_write
 from execution.api._watch import AnyContext, Watch
-from execution.api.redaction import contains_secret, secrets_of
+from execution.api.redaction import contains_secret, never_saved, secrets_of
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.check_fields import CHANGE_FIELD, PARTS_FIELD, STATE_FIELD, WARNING_FIELD
 from execution.core._calls.readings import CURRENT, Reading, Readings
@@ -85,7 +85,8 @@ def _is_same_edit(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], fo
 
 def _may_follow(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], own: _OwnChanges, found: Reading) -> bool:
     """Earlier proposals must not lead the write to something that nobody was warned of, or an edit to other lines."""
-    if found.missing or (WARNING_FIELD not in approved and contains_secret(found.value, secrets_of(ctx.settings))):
+    secrets = never_saved(secrets_of(ctx.settings))
+    if found.missing or (WARNING_FIELD not in approved and contains_secret(found.value, secrets)):
         return False
     now = watch.sides(ctx, found)
     require_safe_write(ctx, found, now[1])

@@ -14,13 +14,13 @@ from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, Final, TypeVar, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
 from execution.api._credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
-from execution.api._credentials import contains_credential, mask_credentials
+from execution.api._credentials import contains_credential, find_secrets, mask_credentials, mask_keys, mask_new_text
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.core.outcomes import Receipt, Unprepared
@@ -32,13 +32,9 @@ _WITHHELD: Final = "[withheld: the text contains a secret]"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
 _INNER_SECRET: Final = re.compile(
-    r"(?:\b(?:bearer|basic|token|bot|ssws|\w{0,16}key) +|\b(?:password|pwd|token|api_?key)="
-    r'|(?:password|token|secret|(?:api|access)[_-]?key)"\s*:\s*"(?=[\w.~+/=-]+")'
-    r")([\w.~+/=-]+)"
-    r"|://[^/\s:@]*:([^/\s@]+)@",
-    re.IGNORECASE,
+    r"\b(?:bearer|basic|token|bot|ssws|\w{0,16}key) +([\w.~+/=-]+)|://[^/\s:@]*:([^/\s@]+)@", re.IGNORECASE
 )
-"""The credential inside a header value, connection string or JSON text. A system that quotes it omits the rest."""
+"""The credential inside a header value or a URL. A system that quotes it omits the rest."""
 _JSON_ESCAPE: Final = re.compile(r"\\{1,8}(?:u([0-9a-fA-F]{4})|/)")
 """Encoders escape characters such as + and /, and JSON inside a JSON string has its backslashes doubled."""
 _DERIVED_MAX: Final = 64
@@ -51,6 +47,15 @@ class _MaskingSettings:
 
 class _SecretsAndPatterns(list[str]):
     """The secrets of such a tool."""
+
+
+class _SecretsAndKeys(_SecretsAndPatterns):
+    """The same, where only private keys, kubeconfig credentials and authorization values count by their form."""
+
+
+def never_saved(secrets: Collection[str]) -> Collection[str]:
+    """Return the secrets that are not stored even for an undo. A password in a file is, or no edit could be undone."""
+    return _SecretsAndKeys(secrets) if isinstance(secrets, _SecretsAndPatterns) else secrets
 
 
 def with_credential_masking(settings: Any) -> Any:
@@ -85,6 +90,9 @@ def secrets_of(settings: Any) -> list[str]:
 
 def contains_secret(value: object, secrets: Collection[str]) -> bool:
     """Whether a value contains something that the results of a tool with these secrets would mask."""
+    if isinstance(secrets, _SecretsAndKeys):
+        text = _as_text(value)
+        return mask_keys(text) != text or _contains_known_secret(value, secrets)
     if isinstance(secrets, _SecretsAndPatterns) and contains_credential(_as_text(value)):
         return True
     return _contains_known_secret(value, secrets)
@@ -100,7 +108,7 @@ def without_credentials(value: T, secrets: Collection[str]) -> T:
     if not isinstance(secrets, _SecretsAndPatterns):
         return value
     text = _as_text(value)
-    masked = mask_credentials(text)
+    masked = mask_keys(text) if isinstance(secrets, _SecretsAndKeys) else mask_credentials(text)
     if masked == text:
         return value
     return cast("T", masked if isinstance(value, str) else json.loads(masked))
@@ -138,11 +146,25 @@ def mask_secrets(text: str, secrets: Collection[str]) -> str:
     return _WITHHELD if _contains_known_secret(masked, secrets) else masked
 
 
+def mask_both(old: str, new: str, secrets: Collection[str]) -> tuple[str, str]:
+    """Mask the two texts of a diff. A secret that is recognized by its form is marked if it changes."""
+    if type(secrets) is _SecretsAndPatterns and old:
+        return mask_secrets(old, secrets), mask_secrets(mask_new_text(old, new), list(secrets))
+    return mask_secrets(old, secrets), mask_secrets(new, secrets)
+
+
 def _all_secrets(secrets: Collection[str]) -> list[str]:
     """Add inner and protected credentials. A plain word, such as the password `postgres`, would hide ordinary text."""
-    inner = (unquote(found[1] or found[2]) for secret in secrets for found in _INNER_SECRET.finditer(secret))
+    inner = (each for secret in secrets for each in _inner_secrets(secret))
     derived = (credential for recent in _DERIVED.values() for credential in recent)
     return [*secrets, *(each for each in inner if not re.fullmatch("[a-z]{1,12}", each)), *derived]
+
+
+@lru_cache(maxsize=256)
+def _inner_secrets(secret: str) -> tuple[str, ...]:
+    named = (secret[start:end] for start, end in find_secrets(secret, name="text"))
+    others = (found[1] or found[2] for found in _INNER_SECRET.finditer(secret))
+    return tuple(unquote(each) for each in (*named, *others) if each != secret and " " not in each)
 
 
 def _secret_encodings(secret: str) -> Iterator[str]:

@@ -6,14 +6,12 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from execution.api._credentials import find_secrets
+from execution.api._secrets.names import mentions_secret
 from server.authoring.workspace import usage_error
 from server.wrapping._source import literal_template, required_variable
 from server.wrapping._suggestions import split_words
 
-_SECRET_NAME: Final = re.compile(
-    r"TOKEN(?!S)|SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK"
-    r"|(^|_)(KEYS?|PASS|PWD|PAT|PIN|AUTH|AUTHORIZATION|BEARER|COOKIES?|DSN|HEADERS?|JWT|SALT)(_|$)"
-)
 _PLAIN_NAME: Final = re.compile(
     r"LC_\w+|(ALLOW|DISABLE|ENABLE|MAX|MIN)_\w+|(\w+_)?(TZ|TIMEZONE|TIME_ZONE|LANG|LANGUAGE|LOCALE|ENCODING|ENV"
     r"|ENVIRONMENT|STAGE|MODE|DEBUG|VERBOSE|LEVEL|REGION|PROFILE|PORT|HOST|TIMEOUT|VERSION|FORMAT|TRANSPORT|ENABLED"
@@ -58,7 +56,7 @@ def looks_secret(name: str, value: str) -> bool:
         return False
     if any(looks_secret(*member) for member in _JSON_MEMBER.findall(value)):
         return True
-    return bool(_SECRET_NAME.search(_upper_snake_case(name)) or _HOLDS_SECRET.search(value))
+    return bool(mentions_secret(name) or _HOLDS_SECRET.search(value) or find_secrets(value))
 
 
 def is_plain_setting(name: str, value: str) -> bool:

@@ -8,54 +8,18 @@ from functools import lru_cache
 from typing import Final
 
 from adapters._database.settings import Settings
+from remit import is_secret_name
 
-_KEY_PURPOSES: Final = (
-    "api|access|secret|private|priv|signing|signature|encryption|session|auth|activation|hmac|master|client|consumer"
-    "|webhook|recovery|reset|verification|confirmation|license|stream|shared|integration|service|mfa|2fa|factor"
-    "|invite|unlock"
-)
-_CODE_PURPOSES: Final = (
-    "recovery|backup|scratch|auth|authorization|authentication|verification|confirmation|activation|reset|login"
-    "|access|device|security|mfa|2fa|factor"
-)
-_SECRET_COLUMN: Final = re.compile(
-    r"(^|_)(pass(words?|wd|phrase|code|hash)?|password(hash|salt|digest)|pwd?|secrets?|tokens?|salt|credentials?"
-    r"|[th]?otp|jwt|cvv|cvc|dsn|(en)?crypted|ciphertext|(access|refresh|auth|api)token|(client|app)secret"
-    rf"|({_KEY_PURPOSES})_?keys?|({_CODE_PURPOSES})_codes?|(mfa|2fa|factor)_seed|key_(hash|digest|auth)|hashed_key"
-    r"|(remember|reset|activation|session)_(digest|hash)|code_verifier|session_data|connection_string|database_url"
-    r"|authorization(_header)?$|request_headers)"
-    r"\d*($|_)"
-)
-_HARMLESS_COLUMN: Final = re.compile(
-    r"^(is|has|must|needs?|requires?|num|max|min)_|(^|_)public_key$"
-    r"|_(at|on|ids?|date|time|count|type|rate|enabled|required|expires|expiry|changed|status|state|method|algorithm"
-    r"|length|limit|usage|used|version|name|scopes?|endpoint|policy|provider|prefix)$|token_ur[il]$"
-)
-_SECRET_TABLE: Final = re.compile(
-    r"(keys?|tokens?|secrets?|credentials?|sessions?|passwords?|authenticators?|verifications?|confirmations?)$"
-    r"|(^|_)([th]?otps?|mfa|2fa|(second|two)_?factors?|session|password|vault|nonces?)(_|$)"
-    rf"|oauth.*(grants?|codes?)$|({_CODE_PURPOSES})_?codes?$|(^|_)(invites?|invitations?)$"
-)
-_VARIABLES_TABLE: Final = re.compile(r"(^|_)(ci|env|environment)_(\w+_)?variables?$")
-_PLAIN_COLUMN: Final = re.compile(
-    r"(\w+_)?(hash|digest|seed)|(hashed_|raw_|bin_|user_)?(key|value|code)|(key_)?data|payload|content|sess|sid|nonce"
-    r"|parent|sess_(id|data)|vars"
-)
 _SESSION_TABLE: Final = re.compile(r"(^|_)sessions?(_activations?|_store)?$")
 _LOGIN_SESSION_COLUMN: Final = re.compile(r"expir|last_activity|payload")
 _SECRET_NUMBER: Final = re.compile(r"(^|_)([th]?otp|cvv|cvc|passcode|password|secret|token|code)$")
 _NUMBER_TYPE: Final = re.compile(r"((tiny|small|medium|big)?int(eger|\d)?|numeric|decimal)\b")
 _VALUELESS_TYPE: Final = re.compile(r"(bool(ean)?|date(time)?|time(stamp)?(tz)?|interval|real|double|float\d?|enum)\b")
-_KEY_VARIANT: Final = re.compile(
-    r"(_(live|test|sandbox|prod|production|old|new|value|hash|digest|base|base64|json|pem|v?\d++)|\d++){1,4}$"
-)
-_OTHER_SECRET_KEY: Final = re.compile(
-    r"(password|passwd|secret|token|apikey|snmp_community|(smtp|ftp|db|bind|proxy)(pass|pw))$"
-)
 _HARMLESS_KEY: Final = re.compile(
-    r"(^|_)((public|publishable|site|sort|meta|cache|primary|foreign|hot|shortcut|issue|project)_keys?"
-    r"|(page|next)_token|(lost|forgot|change|show)_password)$"
+    r"^(is|has|must|needs?|requires?|num|max|min)_"
+    r"|(^|_)(public|publishable|site|sort|meta|cache|primary|foreign|hot|shortcut|issue|project)_key(_|$)"
 )
+_SETTING_KEY: Final = re.compile(r"_key(_(live|test|sandbox|prod|production|old|new|value|hash|base64|pem)|_?v?\d+)?$")
 _KEY_CHARS_MAX: Final = 200
 _COUNT_COLUMN: Final = re.compile(r"(num|number_of|count|total)_\w+_(as|by|per|with)_")
 _PERSONAL_COLUMN: Final = re.compile(
@@ -82,12 +46,8 @@ def looks_secret(column: str, table: str = "", types: Mapping[str, str] | None =
     type_name = types.get(column, "").lower()
     if _VALUELESS_TYPE.match(type_name) or (_NUMBER_TYPE.match(type_name) and not _SECRET_NUMBER.search(name)):
         return False
-    if _SECRET_COLUMN.search(name) and not _HARMLESS_COLUMN.search(name):
+    if is_secret_name(column, container=table):
         return True
-    if _SECRET_TABLE.search(words(table)) and _PLAIN_COLUMN.fullmatch(name):
-        return True
-    if _VARIABLES_TABLE.search(words(table)):
-        return name == "value"
     return bool(_SESSION_TABLE.search(words(table))) and type_name != "uuid" and _is_session_key(name, types)
 
 
@@ -99,13 +59,10 @@ def is_secret_key(name: str, *, is_setting: bool = False, is_number: bool = Fals
     """
     if len(name) > _KEY_CHARS_MAX or " " in name:
         return False
-    name = _KEY_VARIANT.sub("", words(name).strip("_"))
-    if _HARMLESS_COLUMN.search(name) or _HARMLESS_KEY.search(name) or (is_number and name.endswith("tokens")):
+    if is_number and name.lower().endswith("tokens"):
         return False
-    if _OTHER_SECRET_KEY.search(name) or (is_setting and name.endswith("_key")):
-        return True
-    parts = name.split("_")
-    return any(_SECRET_COLUMN.fullmatch("_".join(parts[-count:])) for count in (1, 2))
+    is_other_key = is_setting and _SETTING_KEY.search(words(name)) and not _HARMLESS_KEY.search(words(name))
+    return bool(is_other_key) or is_secret_name(name, is_setting=True)
 
 
 def _is_session_key(name: str, types: Mapping[str, str]) -> bool:
@@ -113,7 +70,8 @@ def _is_session_key(name: str, types: Mapping[str, str]) -> bool:
     if name != "id":
         return name in ("session_id", "sessionid")
     others = [words(column) for column in types]
-    return any(map(_LOGIN_SESSION_COLUMN.search, others)) and not any(map(_SECRET_COLUMN.search, others))
+    has_token = any(is_secret_name(part) for column in others for part in (column, *column.split("_")))
+    return any(map(_LOGIN_SESSION_COLUMN.search, others)) and not has_token
 
 
 def is_unreviewed_secret(settings: Settings, name: tuple[str, str, str], types: Mapping[str, str]) -> bool:

@@ -9,6 +9,7 @@ import pytest
 from server.wrapping._source import SourceTool
 from server.wrapping._suggestions import suggest
 from tests.execution.api.test_credential_forms import KEY, KEY_LINES, KUBECONFIG
+from tests.server.wrapping import profiled
 from tests.server.wrapping.conftest import output
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -63,6 +64,39 @@ async def test_a_diff_and_the_message_of_a_rejection_are_masked(desk, upstream):
         failed = await agent.run("notes_save", {"text": "again"})
     assert (failed["state"], MASK in shown, MASK in str(failed)) == ("FAILED", True, True)
     assert leaked(proposed, shown, failed, stored(desk)) == []
+
+
+async def test_the_diff_names_a_password_that_changes_and_a_tool_without_undo_stores_none(desk, upstream):
+    await desk.wrapped("notes", command=upstream.command)
+    desk.edit("notes", "save", current={"tool": "look", "value": "text", "proposed": "args.text"})
+    upstream.answer_with("DB_PASSWORD=hook-s3cret\nWORKERS=2\n")
+    async with desk.serving() as agent:
+        read = await agent.read("notes_look")
+        proposed = await agent.propose("notes_save", {"text": "DB_PASSWORD=an0ther-one\nWORKERS=2\n"})
+        shown = (await desk.asks("approve", proposed["command_id"], "--show")).stdout
+        await desk.approve(proposed)
+        assert (await agent.settled(proposed))["state"] == "SUCCESS"
+    assert (f"+DB_PASSWORD={MASK} (new value)" in shown, "WORKERS=2" in str(read)) == (True, True)
+    assert leaked(read, shown, stored(desk)) == []
+
+
+@pytest.mark.services
+async def test_an_edit_of_a_file_with_a_password_is_guarded_and_can_be_undone(desk, tmp_path):
+    (folder := tmp_path / "app").mkdir()
+    (file := folder / ".env").write_text(start := "DB_PASSWORD=hook-s3cret\n")
+    await desk.wrapped("files", command=[profiled.FILES(), folder])
+    async with profiled.serving(desk) as agent:
+        stale = await agent.propose(*profiled.write(file, "DB_PASSWORD=f1rst-try\n"))
+        file.write_text("DB_PASSWORD=their-0wn\n")
+        assert (await profiled.approved(agent, stale))["state"] == "FAILED"
+        file.write_text(start)
+        done = await agent.run(*profiled.write(file, "DB_PASSWORD=an0ther-one\n"))
+        diffs = [list(agent.desk.shown.diff(whole=True))]
+        undone = await profiled.undo(agent, done)
+        diffs.append(list(agent.desk.shown.diff(whole=True)))
+    assert (undone["state"], file.read_text()) == ("SUCCESS", start)
+    assert [f"+DB_PASSWORD={MASK} (new value)" in diff for diff in diffs] == [True, True]
+    assert leaked(done, undone, diffs) == []
 
 
 async def test_the_operator_turns_masking_off_for_one_tool_without_changing_its_version(desk, upstream):

@@ -1,0 +1,74 @@
+"""Lists the strings of a JSON text with the names that they belong to. The text may be cut off at its end."""
+
+from __future__ import annotations
+
+import json
+import re
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from execution.api._secrets.key_files import Span
+
+_START: Final = re.compile(r'\s*+[\[{"]')
+_STRING: Final = re.compile(r'"((?:[^"\\\n]++|\\.)*)(?:"|\\?\Z)')
+_BETWEEN: Final = re.compile(r"(?:[\s\[\]{},:]++|-?\d[\d.eE+-]*+|true|false|null|NaN|-?Infinity)*")
+_ESCAPE: Final = re.compile(r"\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|\\u[0-9a-fA-F]{4}|\\.")
+_COLON: Final = re.compile(r"\s*+:")
+_FLAG: Final = re.compile(r"--?[\w.-]{1,80}")
+_LABELS: Final = ("name", "key")
+
+
+class JsonString(NamedTuple):
+    """A value. `raw` is how it is written between its quotes, from the position `start`."""
+
+    name: str
+    raw: str
+    start: int
+
+    def decoded(self) -> str:
+        return _ESCAPE.sub(_character, self.raw) if "\\" in self.raw else self.raw
+
+    def in_document(self, spans: Iterable[Span]) -> Iterator[Span]:
+        """Convert spans of the decoded string to spans of the JSON text."""
+        positions, shifts = list[int](), [self.start]
+        for escape in _ESCAPE.finditer(self.raw):
+            positions.append(escape.start() + self.start - shifts[-1])
+            shifts.append(shifts[-1] + len(escape[0]) - 1)
+        for start, end in spans:
+            yield start + shifts[bisect_left(positions, start)], end + shifts[bisect_left(positions, end)]
+
+
+def json_strings(text: str, name: str) -> list[JsonString] | None:
+    """Return the string values, or None if the text is not JSON. `name` applies until the first key."""
+    if not _START.match(text):
+        return None
+    strings: list[JsonString] = []
+    key = name
+    label = flag = ""
+    position = 0
+    while (between := _BETWEEN.match(text, position)) and between.end() < len(text):
+        string = _STRING.match(text, between.end())
+        if string is None or (strings and not between[0].strip()):
+            return None
+        position = string.end()
+        if "}" in between[0]:
+            label = ""
+        if _COLON.match(text, position):
+            key = label if label and string[1].lower() == "value" else string[1]
+            flag = ""
+            continue
+        is_flag = bool(_FLAG.fullmatch(string[1]))
+        strings.append(JsonString(key if is_flag else flag or key, string[1], string.start(1)))
+        flag = string[1] if is_flag else ""
+        if key.lower() in _LABELS:
+            label = string[1]
+    return strings
+
+
+def _character(escape: re.Match[str]) -> str:
+    try:
+        character: str = json.loads(f'"{escape[0]}"')
+    except ValueError:
+        return escape[0][-1]
+    return character

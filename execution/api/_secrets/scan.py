@@ -1,0 +1,48 @@
+"""Combines the ways to find secrets in a text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from execution.api._secrets.assignments import assigned_spans
+from execution.api._secrets.formats import format_spans
+from execution.api._secrets.json_strings import json_strings
+from execution.api._secrets.key_files import Span, credential_spans
+from execution.api._secrets.names import KEYWORD, Naming, naming_of
+from execution.api._secrets.values import is_secret_value
+
+_DEPTH_MAX: Final = 8
+_MAY_HAVE_FORMAT: Final = re.compile(r"""[\w+/=$.-]{20}|://|@[tu]|=| -| >|["']|:[^\s:]*+:[^\s:]*+:|Basic """, re.ASCII)
+"""Most short values have neither this nor a keyword, and need no other pattern."""
+
+
+def secret_spans(text: str, name: str) -> Iterator[Span]:
+    """Yield the spans of a text's secrets. They may overlap. In JSON, each is inside one string."""
+    is_plain = not (KEYWORD.search(_lower(text)) or _MAY_HAVE_FORMAT.search(text))
+    if not is_plain:
+        yield from credential_spans(text)
+    if not is_plain or naming_of(name) not in (Naming.NEUTRAL, Naming.HARMLESS):
+        yield from _spans(text, name, is_data=bool(name), depth=0)
+
+
+def _spans(text: str, name: str, *, is_data: bool, depth: int) -> Iterator[Span]:
+    if name and is_secret_value(name, text, is_data=is_data):
+        yield 0, len(text)
+        return
+    strings = json_strings(text, name) if depth < _DEPTH_MAX else None
+    if strings is not None:
+        for string in strings:
+            if found := list(_spans(string.decoded(), string.name, is_data=is_data, depth=depth + 1)):
+                yield from string.in_document(found)
+        return
+    lower = _lower(text)
+    if KEYWORD.search(lower) or _MAY_HAVE_FORMAT.search(text):
+        yield from format_spans(text, lower, name, is_data=is_data)
+        yield from assigned_spans(text, lower, is_data=is_data)
+
+
+def _lower(text: str) -> str:
+    """Keep every position, which `str.lower` does not for all letters."""
+    return text.lower() if text.isascii() else text.encode("ascii", "replace").decode().lower()

@@ -1,0 +1,187 @@
+"""Secrets are recognized by their name, format and randomness, and identifiers, prose and code stay readable."""
+
+import base64
+import hashlib
+import json
+import random
+import string
+import uuid
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from remit import CREDENTIAL_MASK, Secrecy, find_secrets, is_secret_name, judge_values, mask_credentials
+from tests.execution.api.test_credential_forms import KEY, PUBLIC_KEY
+
+
+def texts(size, alphabet=string.ascii_letters + string.digits, form="{}"):
+    chance = random.Random(size)
+    return [form.format("".join(chance.choices(alphabet, k=size))) for _ in range(12)]
+
+
+def hexes(size, form="{}"):
+    return texts(size, "0123456789abcdef", form)
+
+
+TOKEN = texts(32)[0]
+UUIDS = [str(uuid.UUID(each)) for each in hexes(32)]
+BCRYPT = texts(53, form="$2b$12${}")
+
+
+def found(text, name=""):
+    return [text[start:end] for start, end in find_secrets(text, name=name)]
+
+
+@pytest.mark.parametrize(
+    ("form", "secret"),
+    [
+        ("  Splunk_Token §\n  Port 8088", UUIDS[0]),
+        ("  apikey §\n", hexes(32)[0]),
+        ("  Shared_Key §\n", f"{TOKEN}=="),
+        ("Header Authorization Basic §", "YWRtaW46aHVudGVyMg=="),
+        ("SENTRY_DSN=https://§@o1.ingest.sentry.io/42", hexes(32)[0]),
+        ("curl -sf -u admin:§ http://search/", "hunter22"),
+        ("redis-cli -h cache -a § ping", "hunter22"),
+        ("ALTER ROLE shop WITH PASSWORD '§';", "hunter22"),
+        ("CREATE USER shop IDENTIFIED BY '§';", "hunter22"),
+        ("define('DB_PASSWORD', '§');", "hunter22"),
+        ('a:1:{s:7:"api_key";s:32:"§";}', TOKEN),
+        ('O:5:"Reset":1:{s:5:"token";s:32:"§";}', TOKEN),
+        ('<add key="SmtpPassword" value="§" />', "hunter22"),
+        ("<name>fs.secret.key</name>\n<value>§</value>", TOKEN),
+        ("args:\n  - --client-secret\n  - §\n", TOKEN),
+        ("[mail]\npassword = §\nport = 25", "hunter22"),
+        ("encryption_salt: §\n", hexes(32)[0]),
+        ("Cookie: lang=en; sid=§; theme=dark", TOKEN),
+        ("https://discord.com/api/webhooks/1029384756102938/§", TOKEN),
+        ("https://hooks.slack.com/services/§", f"T0AB12CD3/B0EF45GH6/{TOKEN[:24]}"),
+        ("https://files.example.org/a.pdf?sv=2024&sig=§&sp=r", TOKEN),
+        ("admin:§\n", BCRYPT[0]),
+        ("stored as § today", f"pbkdf2_sha256$600000${TOKEN[:12]}${TOKEN}="),
+        ("pushed with § today", f"ghp_{TOKEN}"),
+    ],
+)
+def test_only_the_secret_is_found_also_inside_json(form, secret):
+    text = form.replace("§", secret)
+    assert (found(text), found(text, "config")) == ([secret], [secret])
+    nested = json.dumps({"job": json.dumps({"text": f"é😀\n{text}"})})
+    masked = mask_credentials(nested)
+    assert json.loads(json.loads(masked)["job"])["text"] == f"é😀\n{form.replace('§', CREDENTIAL_MASK)}"
+    assert found(masked) == []
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"commit {hexes(40)[0]}\nimage: web@sha256:{hexes(64)[0]}\nchecksum/secret: {hexes(64)[1]}",
+        json.dumps({"id": TOKEN, "nextPageToken": TOKEN, "uid": UUIDS[0], "customer": f"cus_{TOKEN[:14]}"}),
+        json.dumps({"key": "SHOP-1024", "total_tokens": 12345, "token_type": "bearer", "secretName": "shop-tls"}),
+        'Warning: secret "db-login" not found\nToken expired\nPassword changed.\n',
+        "https://github.com/shop/react-hooks/commit/" + hexes(40)[0],
+        "ca.crt: " + base64.b64encode(PUBLIC_KEY.encode()).decode(),
+        "Order PO-2024-000123 was sent to ann@example.org at 2024-01-05T10:00:00Z.",
+    ],
+)
+def test_identifiers_and_messages_stay_readable(text):
+    assert (found(text), found(text, "config")) == ([], [])
+
+
+def test_source_code_and_translations_stay_readable_in_a_result():
+    text = """
+    def log_in(password: str, token: Token | None = None):
+        token = read_token(path)
+        self.password = password
+        user, password = auth
+        secret = os.environ["SECRET"]
+        connect(user=user, password=settings.db_password, api_key=api_key)
+        if token == expected_1: pass
+    const options = { apiKey: process.env.API_KEY, password: form.password, "password": "Password" };
+    """
+    assert found(text) == []
+
+
+def test_a_name_decides_about_a_whole_value():
+    names = ("smtp_password", "config_encryption", "watchlisttoken", "anything", "client_id", "checksum")
+    assert [bool(found(TOKEN, name)) for name in names] == [True, True, True, True, False, False]
+    assert [found(value, "password") for value in ("", "true", "$(PASSWORD)", "/run/secrets/db")] == [[]] * 4
+
+
+SECRET_COLUMNS = {
+    "feeds.cookie": ["lang=en; login=ann"],
+    "integrations.notify_url": texts(32, form="https://discord.com/api/webhooks/1029384756102938/{}"),
+    "feeds.proxy": ["http://ann:hunter22@proxy:3128"],
+    "acme_cache.data": [KEY, PUBLIC_KEY, PUBLIC_KEY],
+    "cache.blob": ["\\x" + KEY.encode().hex()],
+    "access_tokens.sha256": hexes(64),
+    "submitters.slug": texts(14),
+    "encrypted_configs.value": texts(60),
+    "llm_api_keys.extra_headers": hexes(32, f"{'0a1b' * 6}:{{}}"),
+    "oc_api.key": texts(256),
+    "oc_user.code": ["", "", *texts(40)[:1]],
+    "hosts.tls_psk": [],
+    "interface_snmp.community": ["public"],
+    "interface_snmp.authpassphrase": [],
+    "user.user_newpassword": [""],
+    "uploads.session_id": texts(26, string.ascii_lowercase + string.digits),
+    "filestore.data": [base64.b64encode(hashlib.shake_128(b"keyring").digest(600)).decode()],
+    "server_variables.variable_value": ["latest", "server.jar", "20", TOKEN],
+    "people.pw_field": BCRYPT,
+    "people.login": BCRYPT,
+}
+ORDINARY_COLUMNS = {
+    "job.job_token": hexes(32),
+    "users.use_totp": ["0", "1"],
+    "builds.commit": hexes(40),
+    "images.digest": hexes(64, "sha256:{}"),
+    "files.content_hash": hexes(64),
+    "orders.idempotency_key": UUIDS,
+    "orders.tracking": UUIDS,
+    "page_views.session_id": UUIDS,
+    "payments.charge": texts(24, form="ch_{}"),
+    "coupons.code": ["SUMMER20", "X7K2P9QA"],
+    "settings.key": ["smtp_password", "site.title"],
+    "accounts.public_key": [PUBLIC_KEY],
+    "posts.slug": ["how-we-ship-on-fridays-2024", "hello-world"],
+    "classes.handler": ["SendWelcomeEmailNotificationJob"],
+}
+
+
+@pytest.mark.parametrize(("columns", "expected"), [(SECRET_COLUMNS, "secret"), (ORDINARY_COLUMNS, "ordinary")])
+def test_a_column_is_judged_by_its_name_and_its_values(columns, expected):
+    wrong = {}
+    for name, values in columns.items():
+        table, column = name.split(".")
+        judgment = judge_values(column, values, container=table)
+        if judgment.secrecy is not Secrecy(expected):
+            wrong[name] = judgment
+    assert wrong == {}
+
+
+def test_keys_documents_and_settings_are_not_judged_secret_as_a_whole():
+    assert judge_values("owner", texts(24), is_key=True).secrecy is Secrecy.ORDINARY
+    assert judge_values("config", [json.dumps({"api_key": TOKEN})]).secrecy is Secrecy.UNSURE
+    assert judge_values("value", ["My site", "20", f"ghp_{TOKEN}"], container="settings").secrecy is Secrecy.UNSURE
+
+
+def test_a_name_alone_does_not_hide_a_column_that_an_earlier_setup_left_readable():
+    assert [is_secret_name(name) for name in ("api_key", "tls_psk", "cookie")] == [True, False, False]
+
+
+PIECES = ["password", "token", "key", "=", ": ", '"', "'", "\\", "\n", " ", "://", ":", "@", "😀", "{", "a1", TOKEN]
+TEXTS = st.lists(st.sampled_from(PIECES), max_size=10).map("".join)
+
+
+@given(st.recursive(TEXTS | st.integers(), lambda each: st.lists(each) | st.dictionaries(TEXTS, each), max_leaves=5))
+def test_masked_json_stays_valid(value):
+    assert json.loads(mask_credentials(json.dumps({"password": value, "last": 1})))["last"] == 1
+
+
+@pytest.mark.parametrize(
+    "piece",
+    ["key=", "key:", "token ", 'password="', "pass", "://a:", "://hook/", "$2a$", "cookie: a=", '"a",', "mysql -"],
+)
+def test_a_long_repetitive_text_is_scanned(piece):
+    """A pattern that takes quadratic time would not finish."""
+    text = piece * (200_000 // len(piece))
+    assert all(0 <= start < end <= len(text) for start, end in find_secrets(text, name="config"))
