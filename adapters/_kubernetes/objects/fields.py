@@ -70,7 +70,7 @@ def differences(before: Any, after: Any, path: str = "", *, by_position: bool = 
         new = {} if after is MISSING else after
         for key in sorted(old | new):
             yield from compare(old.get(key, MISSING), new.get(key, MISSING), child_path(path, key))
-    elif item_key := _item_key(present):
+    elif item_key := item_key_of(present):
         old = _by_key(before, item_key)
         new = _by_key(after, item_key)
         if _is_reordered(old, new):
@@ -107,7 +107,7 @@ def carry_over(base: Any, target: Any, live: Any, path: str = "") -> Any:
         }
         kept = {key: value for key, value in fields.items() if value is not MISSING}
         return kept if kept or MISSING not in (target, live) else MISSING
-    if item_key := _item_key(present):
+    if item_key := item_key_of(present):
         old, new, now = (_by_key(value, item_key) for value in (base, target, live))
         return _carry_over_items(old, new, now, path, item_key) or MISSING
     raise Overlap(path)
@@ -138,7 +138,7 @@ def _is_same(first: Any, second: Any) -> bool:
     return first is second or (first == second and digest(first) == digest(second))
 
 
-def _item_key(lists: list[Any]) -> str | None:
+def item_key_of(lists: list[Any]) -> str | None:
     """Return the field that identifies every item in each of the lists."""
     if not (all(isinstance(each, list) for each in lists) and any(lists)):
         return None

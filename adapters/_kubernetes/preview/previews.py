@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -14,6 +15,7 @@ from pydantic import BaseModel
 from adapters._kubernetes.drafting.drafts import Draft, KubeCall
 from adapters._kubernetes.drafting.dropped_fields import describe_dropped, with_unrestored_fields
 from adapters._kubernetes.drafting.startups import is_held_back
+from adapters._kubernetes.objects.changed_passwords import masked_sides
 from adapters._kubernetes.objects.content import LAST_APPLIED
 from adapters._kubernetes.objects.fields import Object, dig, digest, fields_of
 from adapters._kubernetes.objects.list_items import ItemDiff
@@ -101,14 +103,17 @@ async def _change_list(call: KubeCall, draft: Draft, dependents: Dependents) -> 
     managed = managed_objects(draft)
     irreversible = await _why_final(call, draft, dependents, managed)
     traffic = await traffic_after(call, draft)
-    diff = ItemDiff.of(draft.old, draft.shown) if draft.action is ChangeAction.CHANGE else ItemDiff()
+    old, new = draft.old, draft.shown
+    if call.settings.mask_credentials:
+        old, new = await asyncio.to_thread(masked_sides, old, new)
+    diff = ItemDiff.of(old, new) if draft.action is ChangeAction.CHANGE else ItemDiff()
     dangers = [*managed.dangers, *traffic.dangers, *content_dangers(draft)]
     caution, others = _caution([*dangers, *removals(diff)])
     if call.original is not None:  # the summary of an undo shows no cautions
         others = dangers
     notes = [f"{each[0].upper()}{each[1:]}." for each in others]
     notes += [*await _notes(call, draft, dependents, is_undoable=not irreversible), *traffic.notes, *managed.notes]
-    own = replace(_own_change(draft, diff), irreversible=irreversible, caution=caution)
+    own = replace(_own_change(draft, diff, old, new), irreversible=irreversible, caution=caution)
     deleted = (*managed.changes, *_dependent_changes(call, dependents))
     nested = nested_deletions(deleted)
     is_complete = managed.is_complete and not (dependents.unlisted or nested)
@@ -159,11 +164,11 @@ def _caution(phrases: list[str]) -> tuple[str, list[str]]:
     return "; ".join(phrases[:count]), phrases[count:]
 
 
-def _own_change(draft: Draft, diff: ItemDiff) -> Change:
+def _own_change(draft: Draft, diff: ItemDiff, old: Object | None, new: Object | None) -> Change:
     address = draft.address
     name = f"{address.namespace}/{_name(draft)}".removeprefix("/")
-    before: Any = draft.old and _as_text(_without_last_applied(draft.old))
-    after: Any = draft.new and _as_text(draft.new)
+    before: Any = old and _as_text(_without_last_applied(old))
+    after: Any = new and _as_text(new)
     if draft.is_named_later:
         after = after.replace(address.name, _name(draft))
     if draft.action is ChangeAction.CHANGE:

@@ -15,7 +15,7 @@ from adapters._kubernetes.drafting.proposals import not_found
 from adapters._kubernetes.objects.content import LAST_APPLIED
 from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.kinds import NAMESPACE, Kind
-from adapters._kubernetes.objects.passwords import mask_value
+from adapters._kubernetes.objects.passwords import mask_rows, mask_value
 from adapters._kubernetes.objects.secrets import without_values
 from adapters._kubernetes.objects.yaml import CUT_MARK
 from adapters._kubernetes.reads.events import newest_events
@@ -89,7 +89,9 @@ async def _list(call: KubeCall, kind: Kind) -> Object:
         limit //= 2
     token = dig(table, "metadata", "continue")
     items = [row for row in rows[:limit] if kind.label != NAMESPACE or api.allows(row["name"])]
-    result = {"kind": kind.label, "namespace": namespace, "items": await _masked(call, items)}
+    if call.settings.mask_credentials:
+        items = await asyncio.to_thread(mask_rows, items)
+    result: Object = {"kind": kind.label, "namespace": namespace, "items": items}
     if not token and len(rows) <= limit:
         return result | {"is_complete": True}
     more = {"next_page": token} if token else {}

@@ -17,6 +17,7 @@ from adapters._kubernetes.drafting.dry_runs import BUSY, PAUSE_S, TRIES_MAX, Sta
 from adapters._kubernetes.drafting.omitted_fields import staying_fields
 from adapters._kubernetes.drafting.proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes.drafting.startups import startup_of
+from adapters._kubernetes.objects.changed_passwords import without_unchanged_secrets
 from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.kinds import DEFINITION, Address, defined_kinds
 from adapters._kubernetes.objects.managed_fields import entries_of
@@ -82,7 +83,10 @@ class Operation:
             saved["vacancy"] = await vacancy_of(call.client, draft.address, draft.before)
         if is_too_large_to_save(draft):
             return saved
-        return saved | {"before": draft.old, "after": draft.new, "owners": entries_of(draft.before)}
+        before, after = draft.old, draft.new
+        if call.settings.mask_credentials:
+            before, after = await asyncio.to_thread(without_unchanged_secrets, before, after)
+        return saved | {"before": before, "after": after, "owners": entries_of(draft.before)}
 
     async def apply(self, call: KubeCall) -> Result:
         if call.is_resend and saved_handover(call.saved) and (result := await _earlier_result(call)):

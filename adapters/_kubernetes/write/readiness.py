@@ -9,6 +9,7 @@ from adapters._kubernetes.connection.api import Api
 from adapters._kubernetes.connection.requests import Request, Verb
 from adapters._kubernetes.drafting.drafts import Draft, KubeCall, identity
 from adapters._kubernetes.drafting.startups import is_held_back, runs_to_completion, starts_pods
+from adapters._kubernetes.objects.changed_passwords import like_saved
 from adapters._kubernetes.objects.content import signed, visible
 from adapters._kubernetes.objects.fields import Object, differences, dig, matches
 from adapters._kubernetes.objects.kinds import Address
@@ -69,7 +70,8 @@ async def read_readiness(call: KubeCall) -> Readiness:
     if after is None:  # it was too large to save
         return _READY
     is_comparable = not data.get("stored_differently") and _should_last(address, before, after)
-    reverted, is_superseded = _compare(address, before, after, visible(kind, live)) if is_comparable else ([], False)
+    now = like_saved(visible(kind, live), before, after) if call.settings.mask_credentials else visible(kind, live)
+    reverted, is_superseded = _compare(address, before, after, now) if is_comparable else ([], False)
     if reverted:
         detail = f"Back at the earlier value: {', '.join(reverted[:NAMED_FIELDS_MAX])}.{_last_writer(live)}"
         return Readiness(ReadinessState.REVERTED, "Something else has restored earlier values.", detail)

@@ -1,13 +1,16 @@
 """Values that are named or shaped like passwords do not reach the agent, and their mask is never stored."""
 
+import base64
+import gzip
 import json
 
 import pytest
 
-from adapters._kubernetes.objects.passwords import mask_text, mask_value
+from adapters._kubernetes.objects.changed_passwords import NEW_VALUE_MASK, like_saved
+from adapters._kubernetes.objects.passwords import mask_rows, mask_text, mask_value
 from execution.api.redaction import CREDENTIAL_MASK
 from tests.adapters.kubernetes.custom_kinds import create_custom
-from tests.adapters.kubernetes.shop import config_map, containers, deployment, direct, manifest
+from tests.adapters.kubernetes.shop import TOOLS, config_map, containers, deployment, direct, fields, manifest
 from tests.adapters.kubernetes.test_on_call import WEB, serve_log
 from tests.adapters.kubernetes.test_previews import refusal
 from tests.connectors import call, connected
@@ -114,15 +117,61 @@ async def test_a_cluster_that_was_wrapped_earlier_is_not_masked(tools, shop):
     assert (await tools.read("get", kind="cm", name="settings"))["object"]["data"] == {"password": "canary"}
 
 
-async def test_the_approver_sees_the_old_value_and_the_agent_does_not(shop, tmp_path, limited_token):
+async def test_secrets_are_masked_by_their_format_in_manifests_and_helm_releases(masked, shop):
+    release = json.dumps({"name": "shop", "info": {"status": "deployed"}, "config": {"password": "canary"}} | PASSWORD)
+    packed = base64.b64encode(gzip.compress(release.encode())).decode()
+    files = {
+        "fluent-bit.conf": "[OUTPUT]\n    Name es\n    HTTP_User elastic\n    HTTP_Passwd canary\n    Port 9200\n",
+        "userlist.txt": '"shop" "canary"\n',
+        "init.sql": "CREATE ROLE shop LOGIN PASSWORD 'canary';",
+        "release": packed,
+    }
+    shop.create(config_map(**files))
+    env = [{"name": name, "value": "canary"} for name in ("VAULT_DEV_ROOT_TOKEN_ID", "RABBITMQ_ERLANG_COOKIE")]
+    shop.create(deployment(replicas=0, env=env, command=["curl", "-s", "-u", "shop:canary", "http://search/"]))
+    text = json.dumps([await masked.read("get", kind="cm", name="settings"), await masked.read("get", **WEB)])
+    assert ("canary" in text, packed[20:60] in text) == (False, False), text
+    assert [each for each in ("HTTP_User elastic", "Port 9200", "http://search/", "shop:") if each not in text] == []
+
+
+def test_a_list_shows_the_name_of_a_secret():
+    rows = [{"name": "shop", "secret": "shop-tls"}, {"name": "hook", "secret": "9f8e7d6c5b4a39281706f5e4d3c2b1a0"}]
+    assert [row["secret"] for row in mask_rows(rows)] == ["shop-tls", CREDENTIAL_MASK]
+
+
+async def test_a_secret_that_does_not_change_is_not_saved_and_survives_the_undo(masked, shop):
+    shop.create(deployment(replicas=0, env=[PASSWORD], args=["--token", "canary"]))
+    undo = await masked.run("patch", **WEB, patch=containers({"name": "web", "image": "web:2"}))
+    saved = undo.original.saved
+    assert "canary" not in json.dumps(saved)
+    live = shop.get("deployments", "web")
+    assert like_saved(live, saved["before"], saved["after"])["spec"] == saved["after"]["spec"]
+    await masked.undo(undo)
+    assert [shop.container()[key] for key in ("image", "env", "args")] == ["web:1", [PASSWORD], ["--token", "canary"]]
+
+
+async def test_a_secret_that_changed_since_the_preview_stops_the_write(masked, shop):
+    shop.create(config_map(password="canary"))
+    change = {"kind": "cm", "name": "settings", "patch": {"data": {"password": "other"}}}
+    assert fields(await masked.preview("patch", **change)) == {"data.password": (CREDENTIAL_MASK, NEW_VALUE_MASK)}
+    approved = await masked.approved("patch", **change)
+    shop.patch("configmaps", "settings", {"data": {"password": "theirs"}})
+    assert (await refusal(TOOLS["patch"].apply(approved))).code == "current_value_changed"
+    assert shop.data() == {"password": "theirs"}
+
+
+async def test_pages_name_a_secret_without_its_value_and_the_undo_restores_it(shop, tmp_path, limited_token):
     shop.create(config_map(password="canary"))
     desk = shop.home(tmp_path / "home", limited_token, mask_credentials=True)
     change = {"kind": "cm", "name": "settings", "patch": {"data": {"password": "other"}}}
     async with connected(desk) as agent:
         planned = await agent.plan(call("prod_patch", **change), call("prod_delete", kind="cm", name="settings"))
-        assert "canary" in await agent.page(planned)
+        pages = [await agent.page(planned)]
+        assert [file.name for file in desk.home.glob("*.db*") if b"canary" in file.read_bytes()] == []
         done = await agent.approve(planned)
-        undone = await agent.undo(done)
-        single = await agent.run("prod_patch", change | {"namespace": shop.namespace})
-    assert [each["state"] for each in (done, undone, single)] == ["SUCCESS"] * 3
-    assert "canary" not in json.dumps([planned, done, undone, single])
+        pages.append(await agent.page(undo := await agent.propose_undo(done)))
+        undone = await agent.approve(undo)
+    assert [each["state"] for each in (done, undone)] == ["SUCCESS"] * 2
+    assert shop.data() == {"password": "canary"}
+    assert ["data.password" in page and NEW_VALUE_MASK in page for page in pages] == [True, True]
+    assert "canary" not in json.dumps([planned, done, undone, pages])
