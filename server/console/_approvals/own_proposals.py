@@ -62,6 +62,6 @@ async def confirm_agent(visit: OperatorRequest, _: Mapping[str, str]) -> str:
         confirmed = {*settings.operator[visit.operator].confirmed_access, root.decision_id}
         document["operator"][visit.operator]["confirmed_access"] = sorted(confirmed)
 
-    await asyncio.to_thread(edit_config, visit.at.config.home, edit_document)
+    await asyncio.to_thread(edit_config, visit.at.config.home, edit_document, by=PERSON + visit.operator)
     visit.session.told = "You confirmed that this agent is yours."
     return f"/approvals/{root.command_id}"
