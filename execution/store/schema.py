@@ -620,6 +620,18 @@ NOTICES: Final = Table(
     Column("is_alerted", Boolean, nullable=False),
 )
 
+EMERGENCY_APPROVALS: Final = Table(
+    "emergency_approvals",
+    METADATA,
+    Column("emergency_id", Text, primary_key=True),
+    *map(_text, ("root_id", "person", "reason")),
+    _int("at_ms"),
+    Column("is_alerted", Boolean, nullable=False),
+    Column("reviewed_by", Text),
+    Column("reviewed_at_ms", BigInteger),
+)
+"""The reviews of emergency approvals. Workers verify the signature in the approval, which covers the reason."""
+
 TOOL_MODES: Final = Table(
     "tool_modes", METADATA, *map(_text, ("server", "call", "mode")), PrimaryKeyConstraint("server", "call")
 )

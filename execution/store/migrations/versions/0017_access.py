@@ -16,6 +16,7 @@ _COMMANDS_PER_PAGE = 1_000
 
 def upgrade() -> None:
     _add_access_trail()
+    _add_emergency_approvals()
     _move_removals()
     _copy_command_people()
     _move_notices()
@@ -53,6 +54,18 @@ def _add_access_trail() -> None:
     _create_table("access_changes", ("change_id",), *columns, _integer("at_ms"))
     op.create_index("ix_access_changes_at", "access_changes", ["at_ms"])
     _create_table("known_access", ("subject", "setting"), *_texts("subject", "setting", "value"), _integer("at_ms"))
+
+
+def _add_emergency_approvals() -> None:
+    _create_table(
+        "emergency_approvals",
+        ("emergency_id",),
+        *_texts("emergency_id", "root_id", "person", "reason"),
+        _integer("at_ms"),
+        sa.Column("is_alerted", sa.Boolean(), nullable=False),
+        sa.Column("reviewed_by", sa.Text()),
+        sa.Column("reviewed_at_ms", sa.BigInteger()),
+    )
 
 
 def _move_removals() -> None:
