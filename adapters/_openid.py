@@ -7,10 +7,12 @@ import re
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from typing import Any, Final
 
 import httpx2
 from authlib.common.errors import AuthlibBaseError
+from authlib.integrations.base_client.errors import MismatchingIssuerError
 from authlib.integrations.starlette_client import OAuth, StarletteOAuth2App
 
 from adapters.transport.network import NetworkSettings, is_certificate_error
@@ -21,7 +23,12 @@ DISCOVERY_PATH: Final = "/.well-known/openid-configuration"
 TIMEOUT_S: Final = 10.0
 MESSAGE_CHARS_MAX: Final = 300
 WITHDRAWN: Final = ("invalid_grant", "access_denied", "interaction_required", "login_required", "consent_required")
-"""Errors that concern one account. Any other, such as an expired client secret, says nothing about the account."""
+"""Errors after which a refresh token is useless, unless they come with HTTP 401: see `ProviderError.is_final`."""
+_WRONG_CLIENT: Final = ("invalid_client", "unauthorized_client", "deleted_client", "disabled_client")
+_BUSY: Final = ("temporarily_unavailable", "slow_down")
+_REFUSING_STATUSES: Final = (200, 400, 401, 403, 404, 410, 500)
+"""Dex and GitLab fail with 500 for a user who is gone."""
+_NOT_A_CREDENTIAL: Final = "remit-client-check"
 _ENDPOINTS: Final = ("authorization_endpoint", "token_endpoint", "jwks_uri")
 _MALFORMED: Final = (ValueError, LookupError, TypeError, AttributeError)
 
@@ -29,11 +36,33 @@ Tokens = Mapping[str, Any]
 
 
 class ProviderError(Exception):
-    """The provider refused a request, could not be reached, or sent something invalid."""
+    """The provider refused a request, could not be reached, or sent something invalid.
 
-    def __init__(self, code: str, message: str) -> None:
+    `status` is the HTTP status with which its token or UserInfo endpoint refused, and otherwise 0.
+    """
+
+    def __init__(self, code: str, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.code = code
+        self.status = status
+
+    @property
+    def is_final(self) -> bool:
+        """Whether a refresh token will never work again. Auth0 reports a wrong secret as 401 `access_denied`."""
+        return self.code == "invalid_grant" or (self.code in WITHDRAWN and self.status != HTTPStatus.UNAUTHORIZED)
+
+    @property
+    def may_concern_account(self) -> bool:
+        """Whether this can be a refusal of one account. `OpenIdProvider.check_health` rules out the other causes."""
+        return self.status in _REFUSING_STATUSES and self.code not in (*_WRONG_CLIENT, *_BUSY)
+
+
+class WrongIssuer(ProviderError):
+    """The provider's metadata names another issuer than the configured one."""
+
+    def __init__(self, named: str) -> None:
+        super().__init__("wrong_issuer", f'the provider says that its issuer URL is "{printable(named)}"')
+        self.named = named
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +91,7 @@ class OpenIdProvider:
     def __init__(self, registration: Registration, network: NetworkSettings) -> None:
         self.registration = registration
         self._metadata: Mapping[str, Any] = {}
+        self._response: httpx2.Response | None = None
         client = OAuth().register(
             "provider",
             client_id=registration.client_id,
@@ -73,6 +103,7 @@ class OpenIdProvider:
                 "transport": outbound_transport(network),
                 "trust_env": False,
                 "timeout": TIMEOUT_S,
+                "event_hooks": {"response": [self._remember_response]},
             },
         )
         assert isinstance(client, StarletteOAuth2App)
@@ -81,7 +112,11 @@ class OpenIdProvider:
     async def discover(self) -> None:
         """Load the provider's metadata, which must name the configured issuer and only HTTPS endpoints."""
         async with self._request():
-            self._metadata = await self._client.load_server_metadata()
+            try:
+                self._metadata = await self._client.load_server_metadata()
+            except MismatchingIssuerError:
+                assert self._response is not None
+                raise WrongIssuer(str(self._response.json()["issuer"])) from None
         try:
             for name in _ENDPOINTS:
                 require_https(str(self._metadata[name]))
@@ -101,17 +136,49 @@ class OpenIdProvider:
 
     async def check_client(self) -> None:
         """Send a code that cannot be valid, to learn whether the provider refuses the client ID or secret."""
+        await self._refusal_of_invalid_code()
+
+    async def check_health(self, after: ProviderError) -> None:
+        """Raise ProviderError unless the endpoint that failed still accepts Remit and refuses a made-up credential."""
+        if self._response is not None and self._response.request.method == "GET":
+            await self._check_userinfo(after)
+            return
+        refusal = await self._refusal_of_invalid_code()
+        if refusal is None or refusal.code == "invalid_response" or not refusal.may_concern_account:
+            raise after
+
+    async def _refusal_of_invalid_code(self) -> ProviderError | None:
         try:
-            await self.exchange_code("remit-client-check", "0" * 43)
+            await self.exchange_code(_NOT_A_CREDENTIAL, "0" * 43)
         except ProviderError as error:
-            if error.code in ("invalid_client", "unauthorized_client", "unreachable"):
+            if error.code in (*_WRONG_CLIENT, "unreachable"):
                 raise
+            if error.status == HTTPStatus.UNAUTHORIZED and error.code != "invalid_grant":
+                raise ProviderError("invalid_client", f"it refused the client ID or secret ({error})") from None
+            return error
+        return None
+
+    async def _check_userinfo(self, after: ProviderError) -> None:
+        token = {"access_token": _NOT_A_CREDENTIAL, "token_type": "Bearer"}
+        async with self._request():
+            response = await self._client.get(self._metadata["userinfo_endpoint"], token=token)
+        if response.status_code not in (HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED):
+            raise after
 
     async def authorization_url(
-        self, scopes: Sequence[str], *, state: str, nonce: str, verifier: str, asks_consent: bool
+        self,
+        scopes: Sequence[str],
+        *,
+        state: str,
+        nonce: str,
+        verifier: str,
+        asks_consent: bool,
+        max_age_s: int | None = None,
     ) -> str:
-        """Return the URL at which a person signs in. This makes no request."""
+        """Return the URL at which a person signs in, again if their session is older than `max_age_s`."""
         options = {"scope": " ".join(scopes), "state": state, "nonce": nonce, "code_verifier": verifier}
+        if max_age_s is not None:
+            options["max_age"] = str(max_age_s)
         if asks_consent:
             options["prompt"] = "consent"
         if self.registration.issuer == GOOGLE:  # it has no offline_access scope
@@ -151,9 +218,24 @@ class OpenIdProvider:
             groups=_groups(claims, groups_claim),
         )
 
+    async def _remember_response(self, response: httpx2.Response) -> None:
+        """Authlib's errors do not include the response."""
+        self._response = response
+
+    def _refusal_status(self) -> int:
+        """Return the last response's status if it was a refusal by the token or UserInfo endpoint, or else 0."""
+        response = self._response
+        if response is None:
+            return 0
+        if response.request.method == "POST":  # some providers send their errors with HTTP 200
+            return response.status_code
+        is_userinfo = response.request.url == self._metadata.get("userinfo_endpoint", "")
+        return response.status_code if is_userinfo and response.is_error else 0
+
     @asynccontextmanager
     async def _request(self, *secrets: str) -> AsyncIterator[None]:
         """Limit a request's time, and turn its failure into a ProviderError that repeats no secret."""
+        self._response = None
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 yield
@@ -161,10 +243,10 @@ class OpenIdProvider:
             message = str(error)
             for secret in filter(None, (self.registration.client_secret, *secrets)):
                 message = message.replace(secret, "[secret]")
-            raise ProviderError(str(error.error), printable(message)) from None
+            raise ProviderError(str(error.error), printable(message), self._refusal_status()) from None
         except httpx2.HTTPStatusError as error:
             message = f"{error.request.url} returned HTTP {error.response.status_code}"
-            raise ProviderError("invalid_response", message) from None
+            raise ProviderError("invalid_response", message, self._refusal_status()) from None
         except (httpx2.HTTPError, httpx2.StreamError, httpx2.InvalidURL, TimeoutError) as error:
             if is_certificate_error(error):
                 raise ProviderError("unreachable", "its TLS certificate is not trusted") from None

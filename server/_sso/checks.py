@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from http import HTTPStatus
 from pathlib import Path
 
-from adapters._openid import WITHDRAWN, OpenIdProvider, ProviderError
+from adapters._openid import Account, OpenIdProvider, ProviderError
 from server._sso.accounts import linked_people
 from server._sso.provider import connect, delete_refresh_token, load_refresh_token, save_refresh_token, sso_of
 from server.configuration._sso.memberships import changing_memberships, read_memberships
@@ -49,7 +50,7 @@ def _due_links(config: Config) -> dict[str, LinkSection]:
             _stop_checking(config.home, account_id)
             continue
         link = config.settings.operator[people[account_id]].sso
-        age_ms = SystemClock().now_ms() - membership.checked_at_ms
+        age_ms = SystemClock().now_ms() - (membership.refused_at_ms or membership.checked_at_ms)
         if link and link.issuer == sso.issuer and abs(age_ms) >= sso.check_every_s * 1000:
             due[people[account_id]] = link
     return due
@@ -58,32 +59,66 @@ def _due_links(config: Config) -> dict[str, LinkSection]:
 async def _check_account(config: Config, provider: OpenIdProvider, name: str, link: LinkSection) -> None:
     """Refresh one account. If the person signs in meanwhile, that newer result is kept."""
     home, account_id, asked_at_ms = config.home, link.account_id, SystemClock().now_ms()
-    token = load_refresh_token(home, account_id)
-    if token is None:
+    before = read_memberships(home)[account_id]
+    if load_refresh_token(home, account_id) is None:
         _stop_checking(home, account_id)
         return
+
+    def has_signed_in() -> bool:
+        return read_memberships(home)[account_id].checked_at_ms != before.checked_at_ms
+
     try:
-        tokens = await provider.refresh(token)
-        if load_refresh_token(home, account_id) != token:
-            return
-        token = str(tokens.get("refresh_token") or token)
-        save_refresh_token(home, account_id, token)  # now, because the next request may fail
-        account = await provider.account(tokens, sso_of(config.settings).groups_claim, nonce=None)
+        account = await _ask_twice_after_failure(config, provider, account_id)
     except ProviderError as error:
-        if error.code not in WITHDRAWN:
-            raise
-        if load_refresh_token(home, account_id) == token:
-            log.warning("the single sign-on provider no longer confirms %s: %s", name, error)
-            _update(home, account_id, is_withdrawn=True)
-            _stop_checking(home, account_id)
+        if not error.is_final:
+            if not error.may_concern_account:
+                raise
+            await provider.check_health(error)
+        if not has_signed_in():
+            _end_access(home, name, account_id, error)
+        return
+    if account is None or has_signed_in():
         return
     if account.subject != link.subject:
         raise ProviderError("invalid_response", "it described another account")
-    if load_refresh_token(home, account_id) == token:
-        groups = account.groups or ()
-        if set(groups) != set(read_memberships(home)[account_id].groups):
-            log.info("the groups of %s have changed", name)
-        _update(home, account_id, groups=groups, email=account.email, checked_at_ms=asked_at_ms)
+    groups = account.groups or ()
+    if set(groups) != set(before.groups):
+        log.info("the groups of %s have changed", name)
+    times = {"checked_at_ms": asked_at_ms, "signed_in_at_ms": before.last_sign_in_ms, "refused_at_ms": None}
+    _update(home, account_id, groups=groups, email=account.email, **times)
+
+
+async def _ask_twice_after_failure(config: Config, provider: OpenIdProvider, account_id: str) -> Account | None:
+    """HTTP 500 can be a refusal, but a single one is more likely a passing fault."""
+    try:
+        return await _ask(config, provider, account_id)
+    except ProviderError as error:
+        if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise
+    return await _ask(config, provider, account_id)
+
+
+async def _ask(config: Config, provider: OpenIdProvider, account_id: str) -> Account | None:
+    """Return what the provider says now, or None if the refresh token was replaced or deleted meanwhile."""
+    token = load_refresh_token(config.home, account_id)
+    if token is None:
+        return None
+    tokens = await provider.refresh(token)
+    if load_refresh_token(config.home, account_id) != token:
+        return None
+    # Save it now, because the next request may fail.
+    save_refresh_token(config.home, account_id, str(tokens.get("refresh_token") or token))
+    return await provider.account(tokens, sso_of(config.settings).groups_claim, nonce=None)
+
+
+def _end_access(home: Path, name: str, account_id: str, refusal: ProviderError) -> None:
+    """Keep a refresh token that may work again, so that access returns by itself if the provider was at fault."""
+    log.warning("the single sign-on provider no longer confirms %s: %s", name, refusal)
+    if refusal.is_final:
+        _update(home, account_id, is_withdrawn=True)
+        _stop_checking(home, account_id)
+    else:
+        _update(home, account_id, refused_at_ms=SystemClock().now_ms())
 
 
 def _stop_checking(home: Path, account_id: str) -> None:

@@ -15,7 +15,7 @@ from server.configuration._sso.memberships import Standing
 from server.configuration.loader import Config, ConfigError
 from server.exits import CommandFailed
 
-_WITHDRAWN = (Standing.WITHDRAWN, Standing.NO_GROUP)
+_WITHDRAWN = (Standing.WITHDRAWN, Standing.REFUSED, Standing.NO_GROUP)
 
 
 async def check_sso(config: Config, *, offline: bool) -> list[Symptom]:

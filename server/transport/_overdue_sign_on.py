@@ -10,7 +10,7 @@ from server.machine import SystemClock
 
 
 class SignOnOverdue(Exception):
-    """The decision's signer has no access until Remit reaches the single sign-on provider again."""
+    """The decision's signer has no access until a check with the single sign-on provider succeeds."""
 
 
 async def check_not_overdue(at: Installation, decision_id: str) -> None:
@@ -28,5 +28,5 @@ async def check_not_overdue(at: Installation, decision_id: str) -> None:
         standing = standing_of(settings, read_memberships(at.config.home), name, SystemClock().now_ms())
     except CommandFailed:
         raise SignOnOverdue from None
-    if standing is Standing.OVERDUE:
+    if standing in (Standing.OVERDUE, Standing.REFUSED):
         raise SignOnOverdue

@@ -31,12 +31,17 @@ class Standing(StrEnum):
     ACTIVE = "active"
     NO_GROUP = "in no group"
     WITHDRAWN = "withdrawn"
+    REFUSED = "refused by the provider"
     EXPIRED = "must sign in"
     OVERDUE = "check overdue"
 
 
 class Membership(BaseModel, frozen=True):
-    """One account. `is_renewable` says that Remit has a refresh token. `waiting_passkey` awaits confirmation."""
+    """One account. `is_renewable` says that Remit has a refresh token. `waiting_passkey` awaits confirmation.
+
+    refused_at_ms: when the provider last refused the account without saying that it is for good, until it accepts it.
+    signed_in_at_ms: the last sign-in through a browser. None if that is also the last check.
+    """
 
     person: str
     email: str
@@ -45,6 +50,13 @@ class Membership(BaseModel, frozen=True):
     is_renewable: bool
     is_withdrawn: bool = False
     waiting_passkey: PasskeySection | None = None
+    refused_at_ms: int | None = None
+    signed_in_at_ms: int | None = None
+
+    @property
+    def last_sign_in_ms(self) -> int:
+        """When the person last signed in at the provider."""
+        return self.checked_at_ms if self.signed_in_at_ms is None else self.signed_in_at_ms
 
 
 Memberships = Mapping[str, Membership]
@@ -62,6 +74,8 @@ def standing_of(settings: Settings, memberships: Memberships, name: str, now_ms:
         return Standing.WITHDRAWN
     if sso.group.keys().isdisjoint(membership.groups):
         return Standing.NO_GROUP
+    if membership.refused_at_ms is not None:
+        return Standing.REFUSED
     if -CLOCK_ERROR_MS < now_ms - membership.checked_at_ms < sso.lapse_after_s * 1000:
         return Standing.ACTIVE
     return Standing.OVERDUE if membership.is_renewable else Standing.EXPIRED

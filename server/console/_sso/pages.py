@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -34,6 +35,9 @@ from server.transport.http_guard import json_response
 
 LogIn = Callable[[Request, Response, str, OperatorSection], None]
 
+_OPTIONAL_SCOPES: Final = ((), ("groups",), ("offline_access",), ("groups", "offline_access"))
+"""What each try leaves out. Keycloak lists the scopes of its whole realm, and refuses those of other clients."""
+
 log = logging.getLogger("remit.sso")
 
 
@@ -49,8 +53,13 @@ class Attempt:
     links: str | None = None
     adds_passkey: bool = False
     asks_consent: bool = False
+    scope_refusals: int = 0
     nonce: str = field(default_factory=new_secret, repr=False)
     verifier: str = field(default_factory=_new_verifier, repr=False)
+
+    def renewed(self) -> Attempt:
+        """Return the same attempt with new secrets, for another visit."""
+        return replace(self, nonce=new_secret(), verifier=_new_verifier())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -139,7 +148,7 @@ class SsoPages:
         if self._discovered is None or self._discovered[0] != settings:  # anyone can open this page
             self._discovered = settings, await connect(config)
         url = await self._discovered[1].authorization_url(
-            sso_of(config.settings).scopes,
+            _scope_choices(config)[: attempt.scope_refusals + 1][-1],
             state=self._attempts.add(browser, attempt),
             nonce=attempt.nonce,
             verifier=attempt.verifier,
@@ -150,11 +159,14 @@ class SsoPages:
         return response
 
     async def _finish(self, request: Request, attempt: Attempt) -> Response:
+        is_scope_refused = request.query_params.get("error") == "invalid_scope"
+        if is_scope_refused and attempt.scope_refusals + 1 < len(_scope_choices(self._current().config)):
+            log.warning("the provider refused a scope; trying with fewer. `remit sso setup --scopes` sets them")
+            return await self._redirect(request, replace(attempt.renewed(), scope_refusals=attempt.scope_refusals + 1))
         sign_in = await _verified_sign_in(self._current().config, request.query_params, attempt)
         config = self._current().config
         if not attempt.asks_consent and _lacks_refresh_token(config, sign_in):
-            again = replace(attempt, asks_consent=True, nonce=new_secret(), verifier=_new_verifier())
-            return await self._redirect(request, again)
+            return await self._redirect(request, replace(attempt.renewed(), asks_consent=True))
         if attempt.links is not None:
             accounts.link_account(config.home, attempt.links, sign_in)
             log.info("%s linked a single sign-on account", attempt.links)
@@ -206,6 +218,12 @@ async def _verified_sign_in(config: Config, query: Mapping[str, str], attempt: A
         at_ms=SystemClock().now_ms(),
         refresh_token=tokens.get("refresh_token"),
     )
+
+
+def _scope_choices(config: Config) -> list[tuple[str, ...]]:
+    """Return the configured scopes, then the smaller sets to ask for if the provider refuses them."""
+    scopes = sso_of(config.settings).scopes
+    return list(dict.fromkeys(tuple(each for each in scopes if each not in omitted) for omitted in _OPTIONAL_SCOPES))
 
 
 def _lacks_refresh_token(config: Config, sign_in: SignIn) -> bool:

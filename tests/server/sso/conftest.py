@@ -31,7 +31,8 @@ def refusal(page):
 def age_checks(home, seconds):
     with changing_memberships(home) as memberships:
         for key, each in memberships.items():
-            memberships[key] = each.model_copy(update={"checked_at_ms": each.checked_at_ms - seconds * 1000})
+            times = each.model_dump(include={"checked_at_ms", "refused_at_ms", "signed_in_at_ms"}, exclude_none=True)
+            memberships[key] = each.model_copy(update={name: at_ms - seconds * 1000 for name, at_ms in times.items()})
 
 
 class Person(Device):
