@@ -109,7 +109,7 @@ async def load_pending_approval(
     view = await at.status.view(saga.root.command_id) if wrapped_tool_name(saga.root.command_type) else None
     return replace(
         shown,
-        notes=await at.store.read(lambda conn: approval_notes(conn, saga, at.clock.now_ms())),
+        notes=await at.store.read(lambda conn: approval_notes(conn, saga, at.clock.now_ms(), at.config)),
         held_after=held_after(saga),
         undeclared=view.undeclared_arguments if view else (),
         approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),

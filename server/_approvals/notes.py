@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
@@ -9,9 +10,10 @@ from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
+from execution.core._person import responsible_person
 from execution.core._plans.projection import ADVISORY_FIELD
 from execution.core._principals import PERSON
-from execution.core.command import SagaState, parse_receipt
+from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from execution.store._approvals import attention
 from execution.store._commands import registry
@@ -20,6 +22,9 @@ from execution.store._reads.rechecks import find_recheck, found_change
 from execution.store.connection import Connection
 from execution.views._same_object import notes_for_approver
 from execution.views.titles import command_title
+from server.configuration._sso.memberships import Standing, read_memberships, standing_of
+from server.configuration.loader import Config
+from server.exits import CommandFailed
 
 _ASKED_AGAIN: Final = {
     "APPROVAL_INVALID": "That approval no longer counts: the approver, their key or their permission was removed.",
@@ -28,11 +33,19 @@ _ASKED_AGAIN: Final = {
     "policy": "The configuration has changed since then.",
 }
 """Why an approval was voided, by the stored reason."""
+_NO_ACCESS: Final = {
+    Standing.WITHDRAWN: "the single sign-on provider has withdrawn their account or its sign-in",
+    Standing.REFUSED: "the single sign-on provider refuses their account",
+    Standing.NO_GROUP: "the single sign-on provider has removed them from their groups",
+    Standing.EXPIRED: "they must log in with single sign-on again",
+    Standing.OVERDUE: "Remit could not check their account with the single sign-on provider",
+}
 
 
-def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str, ...]:
+def approval_notes(conn: Connection, saga: SagaState, now_ms: int, config: Config) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
+    notes += _proposer_without_access(config, root, now_ms)
     notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += notes_for_approver(conn, root)
@@ -50,6 +63,19 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
             "in memory, such as an open page or a login."
         )
     return tuple(notes)
+
+
+def _proposer_without_access(config: Config, root: Command, now_ms: int) -> list[str]:
+    name = responsible_person(root)
+    person = config.settings.operator.get(name)
+    if person is None or not person.is_locked_out:
+        return []
+    cause = None
+    if person.sso is not None:
+        with suppress(CommandFailed):
+            cause = _NO_ACCESS.get(standing_of(config.settings, read_memberships(config.home), name, now_ms))
+    because = f", because {cause}" if cause else ""
+    return [f"This was proposed for {name}, who no longer has access{because}. If they have left, reject it."]
 
 
 def _reads_its_objects(saga: SagaState) -> bool:

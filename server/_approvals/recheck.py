@@ -62,7 +62,7 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
     if await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
         await recheck_diff(installation, root, _TERMINAL, wait=True)
         is_compared = await _gets_result(installation, root, _TERMINAL_WAIT_S)
-    notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms()))
+    notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms(), installation.config))
     return replace(shown, notes=notes if is_compared else (*notes, _NOT_COMPARED))
 
 

@@ -173,7 +173,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         return RedirectResponse(f"/commands/{view.command_id}", 303)
     if isinstance(shown, approvals.CustomApprovalScreen) and shown.can_be_outdated():
         await recheck_diff(visit.at, shown.saga.root, PERSON + visit.operator, wait=visit.active)
-        notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms))
+        notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms, visit.at.config))
         shown = replace(shown, notes=notes)
     shown = await without_hidden_commands(visit, shown)
     version = f"{shown.approval.approval_id} {view.state} {len(view.approval.given)}"

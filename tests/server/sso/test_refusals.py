@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.server.console.visitor import text
+from tests.server.people.conftest import rename
 from tests.server.sso.conftest import setup_command
 from tests.server.sso.test_lapse import symptoms
 from tests.testbeds.third_party.identity_provider import CLIENT_SECRET
@@ -80,3 +82,16 @@ async def test_a_listed_scope_that_the_client_may_not_use_is_left_out(server):
     assert await symptoms(server) == {"sso_provider_responds"}
     server.provider.set_faults(unassigned_scope="profile")
     assert "invalid_scope" in (await server.person("eva").signs_in()).text
+
+
+async def test_the_approver_is_warned_that_the_proposer_was_withdrawn(server):
+    agent = await server.team.agent("helper")
+    (server.desk.home / "operators/dan.pem").unlink()
+    await server.person("u1", "staff").links("dan")
+    path = f"/approvals/{(await agent.propose('shop_sql', rename('x')))['command_id']}"
+    ben = await server.team.console("ben")
+    assert "no longer has access" not in text(await ben.get(path))
+    server.provider.delete_account("u1")
+    await server.check()
+    for page in (path, "/"):
+        assert "dan, who no longer has access, because the single sign-on provider" in text(await ben.get(page))
