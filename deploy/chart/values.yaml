@@ -28,7 +28,12 @@ ingress:
   className: ""
   # The Secret with the certificate. Without it, the controller uses its default one.
   tlsSecret: ""
-  annotations: {}
+  # nginx's own limits, 1 MB and 60 seconds, would cut off large calls and slow reads. Other controllers ignore these.
+  annotations:
+    nginx.ingress.kubernetes.io/proxy-body-size: 32m
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
+    nginx.org/client-max-body-size: 32m
+    nginx.org/proxy-read-timeout: 600s
 
 # The volume holds the keys and the journal, a SQLite file. It must be block storage, not NFS.
 storage:

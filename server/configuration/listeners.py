@@ -134,6 +134,8 @@ class ConnectorsSection(ConfigSection):
         "https://chatgpt.com",
         "https://www.cursor.com",
         "cursor://anysphere.cursor-mcp",
+        "https://vscode.dev",
+        "https://insiders.vscode.dev",
     )
     """Origins that may receive authorization codes. Loopback addresses are always allowed."""
     refresh_grace_s: int = Field(default=300, ge=0, le=900)

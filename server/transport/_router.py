@@ -77,6 +77,9 @@ class Router:
 
     async def _route(self, request: Request, send: Send) -> None:
         reject_ambiguous_headers(request)
+        path = request.scope["path"].removesuffix("/")
+        if request.scope["path"] not in self._gateway_paths and path in self._gateway_paths:
+            request.scope.update(path=path, raw_path=path.encode())  # not every client follows a redirect
         role = self._role_of(request.scope["path"])
         if not self._slots.take(role):
             raise _retry_later("busy")

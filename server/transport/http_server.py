@@ -18,8 +18,10 @@ from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
 HEAD_S_MAX: Final = 10.0
 HEAD_BYTES_MAX: Final = 32_768
-KEEP_ALIVE_S: Final = 15
+KEEP_ALIVE_S: Final = 620
+"""A load balancer must be the one to close an idle connection. AWS's keeps it for 60 seconds, and Google's for 600."""
 CONNECTIONS_MAX: Final = 256
+SPARE_CONNECTIONS: Final = 16
 BACKLOG: Final = 256
 GRACE_S: Final = 5
 
@@ -35,6 +37,8 @@ class HeaderDeadlineProtocol(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn declares it
         super().connection_made(transport)
+        if len(self.connections) > CONNECTIONS_MAX - SPARE_CONNECTIONS:
+            self._close_longest_idle()
         self._update_header_timer()
 
     def data_received(self, data: bytes) -> None:
@@ -44,6 +48,19 @@ class HeaderDeadlineProtocol(H11Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._cancel_header_timer()
         super().connection_lost(exc)
+
+    def _close_longest_idle(self) -> None:
+        """Idle connections count towards the limit, and must not keep new ones out."""
+        idle = {
+            each: each.timeout_keep_alive_task.when()
+            for each in self.connections
+            if isinstance(each, HeaderDeadlineProtocol)
+            and each.timeout_keep_alive_task is not None
+            and not each._is_request_in_progress()
+            and not each.transport.is_closing()
+        }
+        if idle:
+            min(idle, key=idle.__getitem__).timeout_keep_alive_handler()
 
     def _update_header_timer(self) -> None:
         """Between requests the timer runs; a request under way stops it."""

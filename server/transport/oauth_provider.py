@@ -110,6 +110,8 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
             problem = "use a loopback redirect URI, or add its origin to [connectors] redirect_origins in remit.toml"
             log.info("connector registration refused: %s", problem)
             raise RegistrationError("invalid_redirect_uri", problem)
+        if dropped := {connectors.origin_of(uri) for uri in client_info.redirect_uris or () if uri not in uris}:
+            log.info("connector registered without %.200r: see [connectors] redirect_origins", sorted(dropped))
         registration = ClientRegistration(
             nonce=new_secret()[:16],
             name=(client_info.client_name or "")[: connectors.NAME_CHARS_MAX],

@@ -54,7 +54,8 @@ class BrowserSignIn:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Respond to one request. Any other than the expected redirect is refused and does not end the wait."""
-        with closing(writer), suppress(OSError, EOFError, asyncio.LimitOverrunError):
+        # A browser's unused connection is cancelled when the sign-in ends, which asyncio would print as a failure.
+        with closing(writer), suppress(OSError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError):
             head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), _REQUEST_S)
             accepted = self._accept_redirect_url(head.decode("latin-1").partition(" ")[2].partition(" ")[0])
             status, text = ("200 OK", "Return to the terminal.") if accepted else ("404 Not Found", "Not found.")

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse
 
 from server.configuration.loader import parse_settings
-from server.transport import _router
+from server.transport import _router, http_server
 from server.transport.http_server import bind, serve
 from tests.ports import free_port
 
@@ -41,6 +41,7 @@ def echo(role):
     async def app(scope, receive, send):
         request = Request(scope, receive)
         seen = {"role": role, "query": request.url.query, "bytes": len(await request.body()), **request.headers}
+        seen["path"] = request.url.path
         headers = {"Set-Cookie": "a=b", "Location": "/elsewhere", "Content-Security-Policy": "script-src *"}
         await HTMLResponse(json.dumps(seen), headers=headers)(scope, receive, send)
 
@@ -60,7 +61,7 @@ async def routed(**ports):
 
 async def test_each_path_has_one_role_and_only_the_console_gets_cookies():
     paths = {
-        "gateway": ["/mcp", "/%6dcp", "/readyz", "/.well-known/oauth-protected-resource/mcp"],
+        "gateway": ["/mcp", "/mcp/", "/%6dcp", "/readyz", "/.well-known/oauth-protected-resource/mcp"],
         "issuer": ["/token", "/revoke", "/register", "/authorize", "/.well-known/oauth-authorization-server"],
         "console": ["/", "/login", "/mcp/%2e%2e/token", "/mcpx", "/metrics"],
     }
@@ -70,6 +71,7 @@ async def test_each_path_has_one_role_and_only_the_console_gets_cookies():
                 seen = (await http.post(f"{path}?a=%26", headers={"Cookie": "session=1", "Host": "remit:80"})).json()
                 assert (seen["role"], seen["host"], seen["query"]) == (role, "remit.example.org", "a=%26"), path
                 assert ("cookie" in seen) == (role == "console"), path
+        assert (await http.post("/mcp/")).json()["path"] == "/mcp"
         assert (await http.get("/.well-known/openid-configuration")).status_code == 404
 
 
@@ -89,6 +91,22 @@ async def test_chunked_bodies_and_head_requests_pass():
     async with routed() as http:
         assert (await http.post("/mcp", content=chunks())).json()["bytes"] == 3_000_000
         assert (await http.head("/")).status_code == 200
+
+
+async def test_idle_connections_outlast_a_load_balancers_and_make_room_for_new_ones(monkeypatch):
+    assert http_server.KEEP_ALIVE_S > 600
+    monkeypatch.setattr(http_server, "CONNECTIONS_MAX", 6)
+    monkeypatch.setattr(http_server, "SPARE_CONNECTIONS", 2)
+    async with serving(echo("console")) as port, AsyncExitStack() as stack:
+        readers = []
+        for _ in range(12):
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            stack.callback(writer.close)
+            writer.write(b"HEAD / HTTP/1.1\r\nHost: remit\r\n\r\n")
+            assert (await reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 200")
+            readers.append(reader)
+        assert await readers[0].read() == b""
+        assert not readers[-2].at_eof()
 
 
 async def test_a_stopped_role_is_unavailable_and_the_others_work():

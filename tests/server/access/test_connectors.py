@@ -236,9 +236,14 @@ async def test_reuse_after_the_grace_period_ends_access_and_holds_the_commands(f
 
 
 @pytest.mark.parametrize(
-    "uri", ["cursor://anysphere.cursor-mcp/oauth/callback", "https://www.cursor.com/agents/mcp/oauth/callback"]
+    "uri",
+    [
+        "cursor://anysphere.cursor-mcp/oauth/callback",
+        "https://www.cursor.com/agents/mcp/oauth/callback",
+        "https://vscode.dev/redirect",
+    ],
 )
-async def test_redirect_uris_of_the_cursor_editor_are_allowed_by_default(flow, uri):
+async def test_redirect_uris_of_editors_are_allowed_by_default(flow, uri):
     assert (await flow.register(redirect_uris=[uri]))["redirect_uris"] == [uri]
     assert "/connect?" in (await flow.authorize(redirect_uri=uri)).headers["location"]
 

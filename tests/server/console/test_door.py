@@ -63,7 +63,8 @@ async def test_console_pages_forbid_framing_and_foreign_scripts(visitor: Visitor
         assert answer.headers["x-frame-options"] == "DENY"
         assert answer.headers["x-content-type-options"] == "nosniff"
         assert answer.headers["referrer-policy"] == "no-referrer"
-        assert answer.headers["cache-control"] == "no-store"
+        is_page = answer.headers.get("content-type", "").startswith("text/html")
+        assert answer.headers["cache-control"].startswith("no-store, no-transform" if is_page else "no-store")
     pages = [answer.text for answer in answers if "html" in answer.headers.get("content-type", "")]
     assert len(pages) > 7
     for page in pages:
