@@ -27,6 +27,7 @@ from execution.views.status import StatusReader
 from server._connections.database_clock import journal_clock
 from server._connections.journal import mark_postgresql, open_journal
 from server._connections.wakeups import OccasionalSender
+from server.configuration import _restored_people
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
@@ -57,8 +58,14 @@ Identify = Callable[[Config, Store, SystemClock, UlidGenerator], Awaitable[Journ
 
 @asynccontextmanager
 async def open_installation(config: Config, *, skip_invalid_intents: bool = False) -> AsyncIterator[Installation]:
-    """Open a home. A copied or restored journal is frozen first. Raises StoreError."""
+    """Open a home. A copied or restored journal is frozen first. Raises StoreError, CommandFailed.
+
+    `skip_invalid_intents` is for commands that inspect the home or take access away, so they also work before the
+    people of a restored home are confirmed.
+    """
     async with _open_installation(config, _establish_identity, skip_invalid_intents) as at:
+        if not skip_invalid_intents:
+            _restored_people.check_confirmed(config.home)
         check = RestoreCheck(config, at.store, at.clock, at.ids)
         async with check.repeating() if config.uses_postgresql else nullcontext():
             await record_waiting_edits(at)
@@ -129,6 +136,8 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
         from execution.engine.after_restore import freeze_after_restore
         from execution.policy.restrictions import freeze_everything, lost_events_act_id
 
+        if config.settings.team.is_shared:
+            _restored_people.mark_copied(config.home)
         if await store.hot(
             has_lost_events
         ):  # `establish_identity` overwrites this evidence, and `confirm-move` needs it

@@ -22,7 +22,17 @@ from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core.command import Approval, DueSaga, Review, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
-from execution.core.states import ApprovalState, Blocker, Phase, RejectionReason, ReviewKind, State, Verdict
+from execution.core.states import (
+    ApprovalState,
+    AttemptCause,
+    Blocker,
+    EffectClass,
+    Phase,
+    RejectionReason,
+    ReviewKind,
+    State,
+    Verdict,
+)
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.policy.approvers import Approvers, add_signature
 from execution.policy.fence import hold_scope
@@ -185,15 +195,19 @@ class Operations:
         saga = await self._commit_change(command_id, operator, journal_unapprove)
         return Blocker.AWAITING_APPROVAL in saga.root.blocked_by
 
-    async def cancel(self, command_id: str, *, operator: str, reason: str) -> None:
-        """Cancel a command. Refused once the pivot's fence is committed."""
+    async def cancel(self, command_id: str, *, operator: str, reason: str, if_restored: bool = False) -> None:
+        """Cancel a command. Refused once the pivot's fence is committed.
+
+        With `if_restored`, a pivot that may only have run after a backup is accepted too. The cancellation then takes
+        effect if the pivot turns out not to have run.
+        """
         _check_reason(reason)
 
         def journal_cancel(saga: SagaState, draft: UnitOfWork) -> None:
             root = saga.root
             if root.is_terminal:
                 raise OperationRefused("already_ended", describe_progress(saga))
-            if root.phase is not Phase.PRE_PIVOT:
+            if root.phase is not Phase.PRE_PIVOT and not (if_restored and _is_unknown_since_restore(saga)):
                 raise OperationRefused("too_late", describe_progress(saga))
             if root.ending is not None:
                 raise OperationRefused("already_ended", f"it is already being stopped: {root.ending}")
@@ -422,6 +436,14 @@ def _review_late_withdrawal(draft: UnitOfWork, yes: Approval, facts: dict[str, A
     at = review_only_context(draft.now_ms, lambda prefix: f"{prefix}_{number}", OWNER)
     open_review(draft, draft.root.command_id, ReviewKind.LATE_FACT, facts, at)
     draft.block(Blocker.FINDING_OPEN)
+
+
+def _is_unknown_since_restore(saga: SagaState) -> bool:
+    """Whether the journal knows of no attempt of the pivot, and only a restore keeps its outcome open."""
+    pivots = [row for row in saga.members if row.effect_class is EffectClass.PIVOT]
+    attempts = [attempt for row in pivots for attempt in saga.attempts_of(row.command_id)]
+    is_open = any(saga.open_attempts(row.command_id) and row.state is not State.SUCCESS for row in pivots)
+    return is_open and all(attempt.cause is AttemptCause.RECOVERY for attempt in attempts)
 
 
 def _decidable_approval(saga: SagaState) -> Approval:

@@ -42,6 +42,8 @@ _INCARNATION: Final = f"{DATABASE_NAME}.incarnation"
 _LEFT_OUT: Final = ("backups", _INCARNATION, f"{_INCARNATION}.new", "up.lock", "up.options", "up.servers", "up.restart")
 Check = Callable[[Path], None]
 """Checks the journal of a copied home. Raises CommandFailed."""
+Prepare = Callable[[Path, Path | None], None]
+"""Edits the unpacked backup, given the home of the same installation that it replaces, if any."""
 
 
 class Manifest(BaseModel, frozen=True):
@@ -81,7 +83,7 @@ def back_up(config: Config, destination: Path, check: Check) -> tuple[Path, Mani
     return target, manifest
 
 
-def restore(backup: Path, home: Path, check: Check, *, replace: bool) -> tuple[Manifest, Path | None]:
+def restore(backup: Path, home: Path, check: Check, prepare: Prepare, *, replace: bool) -> tuple[Manifest, Path | None]:
     """Make a home from a backup. Also returns where the previous home was moved. A failure changes nothing."""
     home = home.resolve()
     occupied = home.exists() and any(home.iterdir())
@@ -94,7 +96,13 @@ def restore(backup: Path, home: Path, check: Check, *, replace: bool) -> tuple[M
     with tempfile.TemporaryDirectory(prefix=".remit-restore-", dir=home.parent) as scratch:
         manifest = _unpack(backup, copy := Path(scratch, "home"))
         check(copy)
-        previous = _move_aside(home, copy, manifest) if occupied else None
+        if occupied:
+            _check_stopped(home)
+        is_replaced = occupied and _is_same_installation(home, manifest)
+        prepare(copy, home if is_replaced else None)
+        if is_replaced:
+            _keep_later_records(home, copy)
+        previous = home.rename(_unused_path(home.with_name(f"{home.name}.before-restore"))) if occupied else None
         try:
             copy.rename(home)
         except OSError:
@@ -105,18 +113,23 @@ def restore(backup: Path, home: Path, check: Check, *, replace: bool) -> tuple[M
     return manifest, previous
 
 
-def _move_aside(home: Path, copy: Path, manifest: Manifest) -> Path:
-    """Keep what the newer home knows: which content was erased, and that the backup lacks its latest events."""
+def _check_stopped(home: Path) -> None:
     if snapshot.is_open_elsewhere(home / DATABASE_NAME):
         fix = "Stop `remit up` and every other Remit process of this home, then run this command again."
         raise CommandFailed("already_running", f"Remit is running in {home}.", fix)
+
+
+def _is_same_installation(home: Path, manifest: Manifest) -> bool:
     settings = home / CONFIG_NAME
-    if not settings.exists() or manifest.installation.encode() in settings.read_bytes().replace(b"\0", b""):
-        for name in (name for name in (erased.FILE_NAME, _INCARNATION) if (home / name).exists()):
-            (copy / name).touch(mode=PRIVATE_MODE)
-            with (copy / name).open("ab") as file:
-                file.write((home / name).read_bytes())
-    return home.rename(_unused_path(home.with_name(f"{home.name}.before-restore")))
+    return not settings.exists() or manifest.installation.encode() in settings.read_bytes().replace(b"\0", b"")
+
+
+def _keep_later_records(home: Path, copy: Path) -> None:
+    """Keep what the newer home knows: which content was erased, and that the backup lacks its latest events."""
+    for name in (name for name in (erased.FILE_NAME, _INCARNATION) if (home / name).exists()):
+        (copy / name).touch(mode=PRIVATE_MODE)
+        with (copy / name).open("ab") as file:
+            file.write((home / name).read_bytes())
 
 
 def _unused_path(stem: Path, suffix: str = "") -> Path:

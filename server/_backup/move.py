@@ -17,6 +17,7 @@ from execution.store._drivers import history
 from execution.store.connection import Connection
 from server._access.signing import ActingOperator
 from server._repair.apply_act import apply_signed_act
+from server.configuration._restored_people import accept_copy
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -58,6 +59,7 @@ async def confirm_move(who: ActingOperator, reason: str) -> MoveConfirmation:
     for root_id in waiting:
         await move.resume_after_move(at.store, at.clock, root_id, incarnation=current, operator=operator)
     await at.store.transact(_accept_earlier_tokens)
+    accept_copy(at.config.home)
     if await at.store.read(_is_frozen_only_by_move):
         await apply_signed_act(at, await replace(who, verb=OperatorVerb.FREEZE_OFF).signed(authority.FROZEN_ALL))
     return MoveConfirmation(confirmed=True, resumed=tuple(waiting))

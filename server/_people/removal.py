@@ -85,7 +85,7 @@ async def remove_person(at: Installation, name: str, administrator: str = "") ->
     if ended.account:
         await _end_everything(at, name, reason, ended)  # first, so that an interruption leaves the person listed
         await remove_account(at, name, administrator)
-    elif await removed_at_ms(at, name) is None and not await _has_decisions(at, name):
+    elif await removed_at_ms(at, name) is None and not await _has_left_traces(at, name):
         if ended.invitation:
             return ended
         fix = f"Nothing was changed. Use one of: {', '.join(sorted(at.config.settings.operator))}."
@@ -134,9 +134,9 @@ def is_open(decision: authority.StoredDecision, now_ms: int) -> bool:
     return decision.closed_at_ms is None and decision.valid_until_ms > now_ms
 
 
-async def _has_decisions(at: Installation, name: str) -> bool:
+async def _has_left_traces(at: Installation, name: str) -> bool:
     """Recognize a person whose section was deleted by hand."""
-    return bool(await at.store.read(partial(decisions_of, at, name)))
+    return await at.store.read(lambda conn: people.has_commands(conn, name) or bool(decisions_of(at, name, conn)))
 
 
 async def end_access(at: Installation, name: str, *, reason: str) -> Ended:
@@ -242,7 +242,7 @@ def _requester(owners: AgentOwners, root: Command, conn: Connection) -> str:
 
 async def _cancel(at: Installation, root_id: str, reason: str, ended: Ended) -> None:
     try:
-        await at.operations().cancel(root_id, operator=ITSELF, reason=reason)
+        await at.operations().cancel(root_id, operator=ITSELF, reason=reason, if_restored=True)
     except OperationRefused as error:
         if error.code == "too_late":
             ended.running.append(root_id)

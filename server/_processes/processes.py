@@ -287,6 +287,10 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
         "alert retries": people.retry_unsent,
         "left": partial(alert_about_stranded, at, everybody),
     }
+    if at.config.settings.team.is_shared and not at.config.uses_postgresql:
+        from server.jobs._daily_backup import back_up_periodically
+
+        watching["backups"] = partial(back_up_periodically, at, people)
     days = at.config.settings.retention.older_than_days
     if days is not None:
         watching["archives"] = partial(archive_periodically, at, days)

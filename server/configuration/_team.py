@@ -8,6 +8,7 @@ from pydantic import Field
 
 from server.configuration.listeners import ConfigSection
 
+DAILY_FOLDER: Final = "backups/daily"
 URL_PATTERN: Final = r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$"
 
 
@@ -24,6 +25,10 @@ class TeamSection(ConfigSection):
     """Systems on which people may approve their own agents' changes."""
     rules: Literal["all", "short", "none"] = "short"
     """Approval rules that may apply to people's agents. `short` ones name the agent and last at most an hour."""
+    backup_folder: str = Field(default=DAILY_FOLDER, min_length=1)
+    """Folder for the daily backups of a SQLite home. `remit backup FOLDER --daily` sets it."""
+    backups_kept: int = Field(default=7, ge=0, le=366)
+    """Number of daily backups to keep. 0 turns them off."""
 
     @property
     def is_shared(self) -> bool:

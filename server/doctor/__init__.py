@@ -37,6 +37,7 @@ from server.doctor import (
     postgresql,
     systems,
 )
+from server.doctor._backups import check_backups
 from server.doctor._connectors import check_connectors
 from server.doctor.report import BoundReport, CheckResult, DoctorReport, LookupReport, label_symptoms
 from server.installation import Installation
@@ -109,6 +110,7 @@ def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config
     if config.uses_postgresql:
         checked = tuple(found for found in checked if found.symptom.code not in disk.SQLITE_ONLY)
     checked += (*label_symptoms("configuration", _check_configuration(config)), *_check_files_and_keys(config, ours))
+    checked += label_symptoms("backups", check_backups(config, ours.now_ms()))
     checked += label_symptoms("intents", intents.check_intents(config))
     checked += label_symptoms("agent", _bypasses.check_bypasses(config))
     try:

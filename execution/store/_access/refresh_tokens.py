@@ -31,3 +31,8 @@ def disconnect(conn: Connection, decision_id: str) -> None:
 
 def is_disconnected(conn: Connection, decision_id: str) -> bool:
     return (_DISCONNECTED,) in _CURRENT.rows(conn, decision_id)
+
+
+def all_disconnected(conn: Connection) -> frozenset[str]:
+    """Return the IDs of the decisions whose connectors were disconnected."""
+    return frozenset(conn.scalars(select(REFRESH_TOKENS.c.decision_id).where(REFRESH_TOKENS.c.sha256 == _DISCONNECTED)))

@@ -6,13 +6,17 @@ import asyncio
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from server.cli.options import HomeOption, JsonOption, with_home
+from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, pluralize, text_line
-from server.exits import CommandFailed
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server.configuration.loader import Config
+    from server.configuration.settings import Settings
 
 
 def register(app: typer.Typer) -> None:
@@ -25,6 +29,9 @@ def backup(
         Path | None,
         typer.Argument(help="A new file, or a folder in which to create one. The default is backups/ in the home."),
     ] = None,
+    daily: Annotated[
+        bool, typer.Option("--daily", help="Also make this folder that of a shared server's daily backups.")
+    ] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
@@ -34,19 +41,50 @@ def backup(
     """
     from server._backup.backup import back_up
     from server.configuration.loader import load_config
+    from server.jobs._daily_backup import record_manual_backup
 
     check = _JournalCheck("No backup was written. Run `remit verify` on this home.")
     config, advice = load_config(home), "Keep it on another disk"
-    if destination is None:  # not the current folder, in which an agent may work
+    if daily:
+        destination = _first_daily_file(config, destination)
+        advice = "While Remit runs, it adds a backup to this folder each day. Keep the folder on another disk"
+    elif destination is None:  # not the current folder, in which an agent may work
         destination, advice = config.home / "backups", "It would be lost with the home, so copy it to another disk"
         destination.mkdir(mode=0o700, exist_ok=True)
     file, manifest = back_up(config, destination.expanduser(), check)
+    record_manual_backup(config, file)
+    if daily:
+        _save_daily_folder(config, file.parent)
     Output(as_json).show(
         {"file": file, "files": len(manifest.files), "commands": check.commands, "to_provide": manifest.to_provide},
         text_line(f"Wrote {file}. {check.summary}", "bold green"),
         text_line(f"It contains your keys and secrets. {advice}, where no agent can read it."),
         *(text_line(f"Not included, because it is outside the home: {path}") for path in manifest.to_provide),
     )
+
+
+def _first_daily_file(config: Config, folder: Path | None) -> Path:
+    from server.jobs._daily_backup import daily_name
+    from server.machine import SystemClock
+
+    if not config.settings.team.is_shared:
+        fix = "Run `remit backup FOLDER` from cron or another scheduler."
+        raise CommandFailed("usage", "Only a shared server makes daily backups.", fix, ExitCode.USAGE)
+    if folder is None or not folder.expanduser().is_dir():
+        fix = "Create it first, and write it like `remit backup /mnt/backups --daily`."
+        raise CommandFailed("usage", "--daily needs an existing folder.", fix, ExitCode.USAGE)
+    return folder / daily_name(config, SystemClock().now_ms())
+
+
+def _save_daily_folder(config: Config, folder: Path) -> None:
+    from server._people.operator_config import edit_config
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document["team"]["backup_folder"] = str(folder)
+        if not settings.team.backups_kept:
+            del document["team"]["backups_kept"]
+
+    edit_config(config.home, edit_document)
 
 
 def restore(
@@ -60,12 +98,15 @@ def restore(
     The restored home sends nothing until you have confirmed what happened after the backup.
     """
     from server._backup import backup as _backup
+    from server._people.carry_over import carry_over
     from server.configuration.loader import existing_home
 
     folder, check = existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")
-    manifest, previous = _backup.restore(file.expanduser(), folder, check, replace=replace)
+    manifest, previous = _backup.restore(file.expanduser(), folder, check, carry_over, replace=replace)
+    access, about_access = _finish_access(folder)
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
     steps = [
+        *about_access,
         "\nWrites are frozen, because Remit cannot know what was sent after the backup.",
         "If Remit did not run after it, run `remit confirm-move`. Otherwise:",
         "  1. Run `remit checkpoint --restart`, then `remit up`. Wait until the old processes have been stopped for "
@@ -78,12 +119,40 @@ def restore(
         steps.append("If this folder is new, also run `remit up --for CLIENT --install` for each MCP client.")
     data = {"home": folder, "created_at": manifest.created_at, "commands": check.commands}
     Output(as_json).show(
-        data | {"previous_home": previous, "to_provide": missing},
+        data | {"previous_home": previous, "to_provide": missing, **access},
         text_line(f"Restored the backup of {manifest.created_at} to {folder}. {check.summary}", "bold green"),
         *([text_line(f"The previous home is now {previous}. Do not start it again.")] if previous else []),
         *(text_line(f"Provide {path}: the home needs it, and it is not in the backup.", "yellow") for path in missing),
         *(text_line(with_home(step, folder)) for step in steps),
     )
+
+
+def _finish_access(home: Path) -> tuple[dict[str, Any], list[str]]:
+    """End in the journal what ended after the backup. Return the result as JSON data and as text."""
+    from execution.store.errors import StoreError
+    from server._people.restored_access import finish_restore, load_pending
+    from server._setup.auto_migration import migrate_if_needed
+    from server.configuration._restored_people import is_unconfirmed
+    from server.configuration.loader import ConfigError, load_config
+
+    if not is_unconfirmed(home):
+        return {"people_unconfirmed": False, "removed_people": []}, []
+    pending, lines = load_pending(home), []
+    try:
+        migrate_if_needed(load_config(home))
+        with_installation(home, finish_restore, urgent=True)
+    except (CommandFailed, ConfigError, StoreError) as error:
+        lines.append(f"The journal could not be opened yet: {error}")
+    if names := pending.removed_names():
+        lines.append(f"Removed after the backup, and still removed: {', '.join(names)}.")
+    if changed := [name for name in pending.changed if name not in names]:
+        lines.append(f"Access is as in the previous home, and not as in the backup, for: {', '.join(changed)}.")
+    if revoked := pending.ended.revocations:
+        lines.append(f"Kept {pluralize(len(revoked), 'later revocation')}.")
+    if is_unconfirmed(home):
+        lines.append("\nThe backup may list people and passkeys that were removed later, so nobody has access yet.")
+        lines.append("First run `remit people confirm-restore`.")
+    return {"people_unconfirmed": is_unconfirmed(home), "removed_people": names}, lines
 
 
 @dataclass

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import typer
 
-from server.cli._people import change, confirm, invite, ls, remove, rules, self_approval
+from server.cli._people import change, confirm, confirm_restore, invite, ls, remove, rules, self_approval
 from server.cli.help_text import new_command_group
 
 people = new_command_group("Invite and manage the people on a shared server.")
 people.command("invite")(invite.invite)
 people.command("confirm")(confirm.confirm)
+people.command("confirm-restore")(confirm_restore.confirm_restore)
 people.command("set")(change.change)
 people.command("rules")(rules.rules)
 people.command("ls")(ls.ls)

@@ -1,0 +1,88 @@
+"""Ends in a restored journal the access that had ended after the backup, and records who confirmed the rest."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.policy.restrictions import ITSELF
+from execution.store._access import changes, people
+from execution.store._maintenance import ended_access
+from execution.store._maintenance.ended_access import EndedAccess
+from execution.store.connection import Connection
+from server._people.audit_trail import record_access_change
+from server._people.removal import end_access
+from server.configuration._access_edits import configured_access
+from server.configuration._restored_people import FILE_NAME
+from server.configuration.loader import load_settings_as_written
+from server.installation import Installation
+from server.jobs._access_watch import record_changes
+
+
+class PendingRestore(BaseModel, frozen=True):
+    """What the replaced home knew.
+
+    removed: people who are gone without a removal in `ended`. changed: the people and sections that now differ from
+    the backup. is_applied: whether the journal has all of this.
+    """
+
+    ended: EndedAccess = EndedAccess()
+    removed: list[people.Removal] = []
+    changed: list[str] = []
+    needs_confirmation: bool = True
+    is_applied: bool = False
+
+    def removed_names(self) -> list[str]:
+        """Return everyone who was removed after the backup."""
+        return sorted(self.ended.removed_names() | {each.name for each in self.removed})
+
+
+def save_pending(home: Path, pending: PendingRestore) -> None:
+    """Store it, which also keeps the home from serving anyone."""
+    replace_file(home / FILE_NAME, pending.model_dump_json().encode(), mode=PRIVATE_MODE)
+
+
+def load_pending(home: Path) -> PendingRestore:
+    """Return what `save_pending` stored. A home that was only copied has nothing to apply."""
+    content = (home / FILE_NAME).read_bytes()
+    return PendingRestore.model_validate_json(content) if content else PendingRestore(is_applied=True)
+
+
+async def finish_restore(at: Installation) -> PendingRestore:
+    """Apply the stored changes to the journal, and release the home unless it needs a confirmation. Repeatable."""
+    pending = load_pending(at.config.home)
+    if not pending.is_applied:
+        await at.store.transact(partial(_apply, at, pending))
+        for name in pending.removed_names():
+            await end_access(at, name, reason=f"{name} was removed after the backup")
+        save_pending(at.config.home, pending.model_copy(update={"is_applied": True}))
+    if not pending.needs_confirmation:
+        (at.config.home / FILE_NAME).unlink()
+    return pending
+
+
+async def confirm_people(at: Installation, by: str) -> None:
+    """Record who confirmed the people and passkeys that the home has now, and release it."""
+    await record_changes(at)
+    names = ", ".join(sorted(at.config.settings.operator))
+    await at.store.transact(
+        partial(record_access_change, at, by=by, action="people confirm-restore", subject="people", details=names)
+    )
+    (at.config.home / FILE_NAME).unlink(missing_ok=True)
+
+
+def _apply(at: Installation, pending: PendingRestore, conn: Connection) -> None:
+    now_ms = at.clock.now_ms()
+    ended_access.apply(conn, pending.ended)
+    for removal in pending.removed:
+        people.record_removal(conn, at.ids.new("act"), replace(removal, at_ms=now_ms), by=ITSELF)
+    if pending.changed:
+        details = f"as in the replaced home: {', '.join(pending.changed)}"
+        record_access_change(at, conn, by=ITSELF, action="people restore", subject="people", details=details)
+    current = configured_access(load_settings_as_written(at.config.home))
+    for subject in {*changes.load_known(conn), *current}:
+        changes.save_known(conn, subject, current.get(subject, {}), now_ms + 1)

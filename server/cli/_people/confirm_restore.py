@@ -1,0 +1,72 @@
+"""`remit people confirm-restore`."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from server.cli._people.operator import AdministratorOption
+from server.cli._questions import confirm
+from server.cli.options import HomeOption, JsonOption, with_home, with_installation
+from server.cli.output import Output, render_table, text_line
+from server.exits import CommandFailed
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+_HEADS: Final = ("person", "roles", "connects agents on", "approves on", "passkeys", "agents")
+_FIX: Final = (
+    "End what should not be there with `remit people remove NAME`, `remit operator remove NAME --passkey CODE`, "
+    "`remit people set NAME` or `remit revoke agent NAME`. Then run `remit people confirm-restore` again."
+)
+
+
+def confirm_restore(
+    yes: Annotated[bool, typer.Option("--yes", help="Confirm without being asked.")] = False,
+    operator: AdministratorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Check who has access after a restore.
+
+    A backup can contain people and passkeys that were removed later. Remit does not start until you confirm the list.
+    """
+    from server._people.operator_config import shell_author
+    from server._people.restored_access import confirm_people, finish_restore
+    from server.configuration._restored_people import is_unconfirmed
+
+    async def run_confirm_restore(at: Installation) -> None:
+        output, author = Output(as_json), shell_author(at.config, operator)
+        if not is_unconfirmed(at.config.home):
+            output.show({"confirmed": False}, text_line("No restore is waiting for confirmation."))
+            return
+        await finish_restore(at)
+        people = await _people_with_passkeys(at)
+        if not as_json:
+            output.show({}, render_table(_HEADS, map(_row, people)))
+        if not yes and (as_json or not confirm("Should all of these still have this access?", default=False)):
+            fix = f"See the list without --json, and confirm it with --yes. {_FIX}" if as_json else _FIX
+            raise CommandFailed("people_unconfirmed", "The list was not confirmed.", fix)
+        await confirm_people(at, author)
+        done = with_home("Confirmed. They have access again once you run `remit up`.", home)
+        output.show({"confirmed": True, "people": people}, text_line(done))
+
+    with_installation(home, run_confirm_restore, urgent=True)
+
+
+async def _people_with_passkeys(at: Installation) -> list[dict[str, Any]]:
+    from server._people.directory import list_people
+
+    sections = at.config.settings.operator
+    return [
+        asdict(person) | {"passkeys": [each.passkey().code for each in sections[person.name].passkeys]}
+        for person in await list_people(at)
+        if person.name in sections
+    ]
+
+
+def _row(person: dict[str, Any]) -> list[str]:
+    roles, passkeys, agents = (", ".join(person[key]) for key in ("roles", "passkeys", "agents"))
+    return [cell or "-" for cell in (person["name"], roles, person["uses"], person["approves"], passkeys, agents)]

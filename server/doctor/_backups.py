@@ -1,0 +1,44 @@
+"""Checks that a shared server has a recent backup, and that a restored one can start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from execution.ports import Severity, Symptom
+from execution.text.timestamps import format_timestamp
+from server.configuration._restored_people import is_unconfirmed
+from server.configuration.loader import Config
+from server.jobs._daily_backup import DAY_MS, daily_folder, latest_backup_ms
+
+RECENT_MS: Final = 2 * DAY_MS
+_ELSEWHERE: Final = (
+    "Run `remit backup FOLDER --daily` with a folder on another disk, or copy the files off the machine."
+)
+
+
+def check_backups(config: Config, now_ms: int) -> Iterator[Symptom]:
+    """Yield nothing for a home that one person uses."""
+    if is_unconfirmed(config.home):
+        detail = "this home was restored or copied, and nobody has confirmed its people and passkeys"
+        fix = "Run `remit people confirm-restore`. Remit does not start until then."
+        yield Symptom(code="people_unconfirmed", severity=Severity.PROBLEM, detail=detail, fix=fix)
+    if not config.settings.team.is_shared:
+        return
+    if config.uses_postgresql:
+        detail = "Remit neither makes nor checks backups of a journal in PostgreSQL"
+        fix = "Schedule pg_dump, and a copy of the home."
+        yield Symptom(code="backup_not_checked", severity=Severity.NOTE, detail=detail, fix=fix)
+        return
+    latest_ms = latest_backup_ms(config)
+    if now_ms - latest_ms > RECENT_MS:
+        detail = f"the last backup is from {format_timestamp(latest_ms)}" if latest_ms else "there is no backup"
+        fix = "Run `remit backup FOLDER --daily`, which makes one now, and one each day while Remit runs."
+        yield Symptom(code="backup_missing", severity=Severity.WARNING, detail=detail, fix=fix)
+        return
+    yield Symptom(code="backup_recent", detail=format_timestamp(latest_ms))
+    with suppress(OSError):  # there is no daily backup yet
+        if daily_folder(config).stat().st_dev == config.home.stat().st_dev:
+            detail = f"the daily backups in {daily_folder(config)} would be lost with the home's disk"
+            yield Symptom(code="backup_on_same_disk", severity=Severity.NOTE, detail=detail, fix=_ELSEWHERE)
