@@ -8,8 +8,11 @@ import pytest
 from tests.adapters.database.conftest import lite as lite
 from tests.adapters.database.writing import arguments
 from tests.compat.connector_history import wrapped_home
+from tests.compat.test_released_home import ReleasedHome
+from tests.desk import Desk
 from tests.e2e.http_world import http_agent
 from tests.e2e.world import Home, answer
+from tests.operators import key_of
 from tests.server.console.passkeys import Device
 from tests.server.sso.conftest import Person, refusal, setup_command
 from tests.testbeds.shared_server import SharedServer
@@ -106,3 +109,21 @@ async def test_released_people_invitations_and_sign_on_links_keep_working(releas
                 await person.leaves()
     assert lite.sql("SELECT credit FROM account ORDER BY id") == [(1,), (2,)]
     assert new.remit("verify").code == 0
+
+
+@pytest.mark.parametrize("release", ["3df89e54"], indirect=True)
+def test_a_released_backup_replaces_a_released_home_without_its_removed_person(release, tmp_path):
+    old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
+    run(old, "init", "--operator", "olivia")
+    with new.settings.open("a") as settings:
+        settings.write(f'\n[operator.ann]\nkey = "{key_of("ann").public_key().encode()}"\nroles = ["approve"]\n')
+    opening = ("decision", "open", "--agent", "ann.codex", "--site", "blog", "--evidence", "test")
+    decision_id = run(old, *opening)["decision_id"]
+    file = run(old, "backup", str(tmp_path))["file"]
+    run(old, "people", "remove", "ann")
+
+    restored = run(new, "restore", file, "--replace")
+    assert (restored["removed_people"], restored["people_unconfirmed"]) == (["ann"], False)
+    assert [person["name"] for person in list_people(new)] == ["olivia"]
+    assert new.remit("token", "issue", "--agent", "ann.codex", "--decision", decision_id).error == "decision_closed"
+    run(new, "verify")

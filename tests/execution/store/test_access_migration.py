@@ -1,6 +1,7 @@
 """Schema 0017 moves data from the tables in which release 0.5.0 kept it."""
 
 import json
+from dataclasses import replace
 
 from sqlalchemy import insert, select, update
 
@@ -15,6 +16,7 @@ from tests.execution.store.test_rule_totals import (
     RULES,
     approve,
     engine,  # noqa: F401 (a fixture)
+    opened,
     target,  # noqa: F401 (a fixture)
 )
 
@@ -73,3 +75,15 @@ def test_the_data_of_the_release_moves_to_its_own_tables(engine, target):  # noq
         assert list(conn.scalars(select(schema.ATTACHMENTS.c.kind))) == ["sealed"]
         attachments.delete_index_entries(conn, DOCUMENT)
         assert name_index.find(conn, "t", "customer 42", name_index.NEWEST, 9) == []
+
+
+async def test_a_new_command_is_indexed_by_its_person(target):  # noqa: F811 (a fixture)
+    store = opening.open_store(target)
+    try:
+        unit, _ = opened("cmd_1")
+        root, *members = unit.new_commands
+        await store.commit(replace(unit, new_commands=(replace(root, params=canonical({"person": "ann"})), *members)))
+        await store.commit(opened("cmd_2")[0])
+        assert await store.read(lambda conn: conn.execute(select(schema.COMMAND_PEOPLE)).all()) == [("cmd_1", "ann")]
+    finally:
+        await store.close()
