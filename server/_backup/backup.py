@@ -83,7 +83,9 @@ def back_up(config: Config, destination: Path, check: Check) -> tuple[Path, Mani
     return target, manifest
 
 
-def restore(backup: Path, home: Path, check: Check, prepare: Prepare, *, replace: bool) -> tuple[Manifest, Path | None]:
+def restore(
+    backup: Path, home: Path, check: Check, *, replace: bool, prepare: Prepare | None = None
+) -> tuple[Manifest, Path | None]:
     """Make a home from a backup. Also returns where the previous home was moved. A failure changes nothing."""
     home = home.resolve()
     occupied = home.exists() and any(home.iterdir())
@@ -99,7 +101,8 @@ def restore(backup: Path, home: Path, check: Check, prepare: Prepare, *, replace
         if occupied:
             _check_stopped(home)
         is_replaced = occupied and _is_same_installation(home, manifest)
-        prepare(copy, home if is_replaced else None)
+        if prepare is not None:
+            prepare(copy, home if is_replaced else None)
         if is_replaced:
             _keep_later_records(home, copy)
         previous = home.rename(_unused_path(home.with_name(f"{home.name}.before-restore"))) if occupied else None

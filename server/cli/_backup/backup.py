@@ -102,7 +102,7 @@ def restore(
     from server.configuration.loader import existing_home
 
     folder, check = existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")
-    manifest, previous = _backup.restore(file.expanduser(), folder, check, carry_over, replace=replace)
+    manifest, previous = _backup.restore(file.expanduser(), folder, check, replace=replace, prepare=carry_over)
     access, about_access = _finish_access(folder)
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
     steps = [
