@@ -11,6 +11,7 @@ from adapters._database.reads.query import SQL_READ
 from adapters._database.reads.schema import SCHEMA_READ
 from adapters._database.settings import Settings
 from adapters._database.setup.doctor import check
+from adapters._database.setup.privacy_check import sample_warnings
 from adapters._database.write.tool import SQL_WRITE
 from remit import Connector
 
@@ -24,5 +25,6 @@ connector = Connector(
     ],
     target=Settings.describe,
     check=check,
+    diagnose=sample_warnings,
     instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

@@ -85,4 +85,4 @@ def reason(error: MySQLError) -> str:
 
 def _without_hidden_values(message: str, settings: Settings) -> str:
     """A duplicate key's message has the values of all of its columns, and does not name those."""
-    return _DUPLICATE_VALUE.sub("", message) if settings.leave_out else message
+    return _DUPLICATE_VALUE.sub("", message) if settings.leave_out or settings.only else message

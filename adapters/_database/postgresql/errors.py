@@ -41,7 +41,7 @@ def _message(error: psycopg.Error, settings: Settings) -> str:
         return " ".join(str(error).split())
     parts = [diagnostic.message_primary]
     key = _KEY_DETAIL.match(diagnostic.message_detail or "")
-    if key and not settings.hides(diagnostic.schema_name or "", diagnostic.table_name or ""):
+    if key and not settings.only and not settings.hides(diagnostic.schema_name or "", diagnostic.table_name or ""):
         hidden_names = {entry.rpartition(".")[2] for entry in settings.leave_out}
         if not any(name in key[1] for name in hidden_names):
             parts.append(diagnostic.message_detail or "")

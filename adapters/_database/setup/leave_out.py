@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Final
@@ -11,57 +11,108 @@ from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.secret_names import looks_secret as looks_secret
 from adapters._database.privacy.settings_tables import with_settings_tables
 from adapters._database.settings import Settings
-from adapters._database.setup.copies import DataFlow
-from adapters._database.setup.plan import SetupError
+from adapters._database.setup.copies import ColumnName, DataFlow
+from adapters._database.setup.plan import Request, SetupError
 from adapters._database.setup.survey import Relation
 
 _JOURNAL_TABLES: Final = frozenset({"store_meta", "commands", "approvals"})
 _Name = tuple[str, ...]
 
 
-def with_leave_out(
-    settings: Settings,
-    relations: Sequence[Relation],
-    leave_out: Sequence[str],
-    include: Sequence[str],
-    mask: Sequence[str] = (),
-    flow: DataFlow | None = None,
-) -> Settings:
-    """Add the operator's choices, the columns that look secret, and whatever would reveal either of them."""
-    flow = flow or DataFlow()
+def with_choices(settings: Settings, relations: Sequence[Relation], request: Request) -> Settings:
+    """Add the operator's choices to the saved ones."""
     tables = [each for each in relations if each.is_offered]
     names = all_names(tables)
-    to_hide = {".".join(name) for word in leave_out for name in _resolve(word, names, "--leave-out")}
-    to_show = [name for word in include for name in _resolve(word, names, "--include")]
-    to_mask = {".".join(name) for word in mask for name in _resolve_mask(word, tables)} - to_hide
-    included = (set(settings.include) | set(map(".".join, to_show))) - to_hide - to_mask
-    hidden = (set(settings.leave_out) | to_hide | to_mask) - included
-    masked = (set(settings.mask) | to_mask) - included - to_hide
-    offered = set(names)
+    to_hide = {".".join(name) for word in request.leave_out for name in _resolve(word, names, "--leave-out")}
+    to_show = {".".join(name) for word in request.include for name in _resolve(word, names, "--include")}
+    to_mask = {".".join(name) for word in request.mask for name in _resolve_mask(word, tables)} - to_hide
+    to_allow = {".".join(name) for word in request.only for name in _resolve(word, names, "--only")}
+    included = (set(settings.include) | to_show) - to_hide - to_mask
+    chosen = {
+        "leave_out": (set(settings.leave_out) | to_hide | to_mask) - included,
+        "include": included,
+        "mask": (set(settings.mask) | to_mask) - included - to_hide,
+        "only": _allowed(settings, tables, to_allow | to_show | to_mask) if settings.only or to_allow else (),
+    }
+    reasons = (*settings.reasons, *(f"{name}: chosen with --leave-out" for name in to_hide))
+    reasons += tuple(f"{name}: chosen with --mask" for name in to_mask)
+    return settings.model_copy(update={key: tuple(sorted(chosen[key])) for key in chosen} | {"reasons": reasons})
+
+
+def with_implied(
+    settings: Settings,
+    relations: Sequence[Relation],
+    flow: DataFlow,
+    request: Request,
+    secrets: Mapping[ColumnName, str],
+) -> Settings:
+    """Leave out the columns that look secret or hold secrets, and whatever would reveal something that is left out."""
+    tables = [each for each in relations if each.is_offered]
+    names = all_names(tables)
+    offered: set[_Name] = set(names)
+    only = settings.only
+    settings = settings.model_copy(update={"only": ()})
+    reasons = dict(entry.rpartition(": ")[::2] for entry in settings.reasons)
     while True:
-        settings = settings.model_copy(update={"leave_out": tuple(sorted(hidden)), "include": tuple(sorted(included))})
-        found = [name for table in tables for name in _implied(settings, table, flow.types)]
-        found += [name for name in flow.copies(settings) if name in offered]
-        implied = {".".join(name) for name in found if not settings.hides(*name)}
-        if implied <= included:
+        found: dict[_Name, str] = dict.fromkeys(flow.copies(settings), "may hold a copy of something that is left out")
+        found.update(each for table in tables for each in _implied(settings, table, flow.types))
+        found.update(secrets.items())
+        implied = {".".join(name): why for name, why in found.items() if name in offered}
+        reasons = implied | reasons
+        new = {".".join(name) for name in found if name in offered and not settings.hides(*name)} - {*settings.include}
+        if not new:
             break
-        hidden |= implied - included
+        settings = settings.model_copy(update={"leave_out": tuple(sorted({*settings.leave_out, *new}))})
+    _require_effect(settings, tables, request)
+    kept = tuple(f"{name}: {reasons[name].replace(': ', ', ')}" for name in settings.leave_out if name in reasons)
+    settings = settings.model_copy(update={"only": only, "reasons": kept})
+    settings = with_settings_tables(settings, {name: flow.types[name] for name in flow.types if name in offered})
+    masked = {".".join(name) for name in names if ".".join(name) in settings.mask and _is_maskable(settings, name)}
+    return settings.model_copy(update={"mask": tuple(sorted(masked))})
+
+
+def _is_maskable(settings: Settings, name: _Name) -> bool:
+    return settings.allows(*name) and not settings.hides(*name[:2])
+
+
+def _require_effect(settings: Settings, tables: Sequence[Relation], request: Request) -> None:
+    """Raise SetupError if something that is left out overrides --include or --mask."""
+    names = all_names(tables) if request.include else []
+    to_show = (name for word in request.include for name in _resolve(word, names, "--include"))
     if blocked := next((name for name in to_show if settings.hides(*name)), None):
         problem = f"{'.'.join(blocked)} is left out by --leave-out, or as part of its table or schema."
         raise SetupError("usage", problem, "Include that too, or remove --include.")
-    usable = {".".join(name) for name in names if not settings.hides(*name[:2])}
-    if to_mask and not to_mask & usable:
-        raise SetupError("usage", f"The table of {min(to_mask)} is left out.", "Include it, or remove --mask.")
-    settings = with_settings_tables(settings, {name: flow.types[name] for name in flow.types if name in offered})
-    return settings.model_copy(update={"mask": tuple(sorted(masked & usable))})
+    to_mask = [name for word in request.mask for name in _resolve_mask(word, tables) if ".".join(name) in settings.mask]
+    if to_mask and all(settings.hides(*name[:2]) for name in to_mask):
+        problem = f"The table of {'.'.join(min(to_mask))} is left out."
+        raise SetupError("usage", problem, "Include it, or remove --mask.")
+
+
+def _allowed(settings: Settings, tables: Sequence[Relation], named: set[str]) -> set[str]:
+    """List each column by itself, so that no later setup adds those of a migration. A partition follows its parent."""
+    allowed = set(settings.only)
+    for table in tables:
+        is_named = not named.isdisjoint((table.schema, table.label))
+        allowed |= {name for name in (f"{table.label}.{each}" for each in table.columns) if is_named or name in named}
+    while True:
+        inherited = {
+            f"{table.label}.{column}"
+            for table in tables
+            for parent in table.parents
+            for column in table.columns
+            if ".".join((*parent, column)) in allowed
+        }
+        if inherited <= allowed:
+            return allowed
+        allowed |= inherited
 
 
 def without_missing_names(settings: Settings, relations: Sequence[Relation]) -> Settings:
     """Forget the left-out names that no longer exist. Until then, reads may assume that they were renamed."""
     known = {".".join(name).lower() for name in all_names(relations)}
-    return settings.model_copy(
-        update={"leave_out": tuple(each for each in settings.leave_out if each.lower() in known)}
-    )
+    leave_out = tuple(each for each in settings.leave_out if each.lower() in known)
+    reasons = tuple(each for each in settings.reasons if each.rpartition(": ")[0].lower() in known)
+    return settings.model_copy(update={"leave_out": leave_out, "reasons": reasons})
 
 
 def all_names(relations: Sequence[Relation]) -> list[_Name]:
@@ -114,16 +165,17 @@ def _resolve_mask(word: str, tables: Sequence[Relation]) -> list[_Name]:
     return _resolve(word, names, "--mask")
 
 
-def _implied(settings: Settings, table: Relation, types: Types) -> Iterator[_Name]:
+def _implied(settings: Settings, table: Relation, types: Types) -> Iterator[tuple[_Name, str]]:
     """A partition holds its parent's columns, and a view reads its tables with its owner's rights."""
-    if any(settings.hides(*source) for source in (*table.parents, *table.sources)):
-        yield (table.schema, table.name)
+    if source := next((each for each in (*table.parents, *table.sources) if settings.hides(*each)), None):
+        yield (table.schema, table.name), f"shows {settings.location.label('.'.join(filter(None, source)))}"
         if table.label not in settings.include:
             return
     for column in table.columns:
         name = (table.schema, table.name, column)
         inherited = [(*parent, column) for parent in table.parents]
         is_included = any(".".join(each) in settings.include for each in inherited)
-        is_secret = looks_secret(column, table.name, types.get((table.schema, table.name)))
-        if any(settings.hides(*each) for each in inherited) or (is_secret and not is_included):
-            yield name
+        if any(settings.hides(*each) for each in inherited):
+            yield name, "left out of its parent table"
+        elif not is_included and looks_secret(column, table.name, types.get((table.schema, table.name))):
+            yield name, "named like a secret"

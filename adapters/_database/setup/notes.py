@@ -10,7 +10,10 @@ from adapters._database.privacy.secret_names import looks_personal
 from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.setup.leave_out import all_names, shown_tables
 from adapters._database.setup.plan import SetupError
+from adapters._database.setup.renames import Rename
+from adapters._database.setup.sampling import Sampling
 from adapters._database.setup.survey import Relation
+from remit import Secrecy
 
 _NAMES_MAX: Final = 8
 
@@ -65,16 +68,58 @@ def describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[s
 
 
 def describe_leave_out(settings: Settings, relations: Sequence[Relation]) -> list[str]:
-    """Name what is left out, and what was left out but no longer exists."""
+    """List what is left out with its reasons, and name what was decided about but no longer exists."""
     names = all_names(relations)
     known = {".".join(name).lower() for name in names}
-    outermost = (name for name in names if settings.hides(*name) and (len(name) == 1 or not settings.hides(*name[:-1])))
-    outermost = (name for name in outermost if ".".join(name) not in settings.mask)
-    notes = []
-    if hidden := name_list(settings.location.label(".".join(name)) for name in outermost):
-        notes.append(f"Left out: {hidden}. To change that, use --leave-out NAME or --include NAME.")
+    listed = {entry.lower() for entry in settings.leave_out} - {entry.lower() for entry in settings.mask}
+    outermost = (
+        ".".join(name)
+        for name in names
+        if ".".join(name).lower() in listed and settings.allows(*name) and settings.leaves_out(*name)
+        if len(name) == 1 or not settings.leaves_out(*name[:-1])
+    )
+    reasons = dict(entry.rpartition(": ")[::2] for entry in settings.reasons)
+    lines = [f"  {settings.location.label(name)}: {reasons.get(name, 'left out before')}" for name in outermost]
+    notes = ["Left out. To change that, use --include NAME or --leave-out NAME.", *lines] if lines else []
     if gone := name_list(entry for entry in settings.leave_out if entry.lower() not in known):
         notes.append(f"No longer found: {gone}. If that was renamed, agents can read it unless you add --leave-out.")
+    return _describe_allow_list(settings, names, known) + notes
+
+
+def _describe_allow_list(settings: Settings, names: Sequence[tuple[str, ...]], known: set[str]) -> list[str]:
+    if not settings.only:
+        return []
+    unlisted = (name for name in names if len(name) > 1 and not settings.allows(*name))
+    outermost = (name for name in unlisted if len(name) == 2 or settings.allows(*name[:2]))
+    notes = ["Agents read only the columns on the allow list, and none that a migration adds."]
+    if others := name_list(settings.location.label(".".join(name)) for name in outermost):
+        notes.append(f"Not on the allow list: {others}. To add one, use --only NAME.")
+    if gone := name_list(settings.location.label(entry) for entry in settings.only if entry.lower() not in known):
+        notes.append(f"On the allow list, but no longer found: {gone}. If that was renamed, add it with --only.")
+    return notes
+
+
+def describe_renames(settings: Settings, renames: Sequence[Rename]) -> list[str]:
+    """Say which decisions moved to a new name."""
+    label = settings.location.label
+    return [
+        f"{label(old)} is gone, and {'seems to' if is_certain else 'may'} be {label(new)} now, which gets its decision."
+        for old, new, is_certain in renames
+    ]
+
+
+def describe_sample(settings: Settings, sampling: Sampling) -> list[str]:
+    """List the readable columns that may hold secrets, and name the tables that gave no sample."""
+    label = settings.location.label
+    unsure = sampling.reasons(Secrecy.UNSURE)
+    lines = [f"  {label('.'.join(name))}: {reason}" for name, reason in unsure.items() if not settings.hides(*name)]
+    heading = "Unsure, and readable. Use --leave-out NAME to hide one, or --include NAME to stop listing it."
+    notes = [heading, *lines] if lines else []
+    if skipped := name_list(label(".".join(name)) for name in sorted(sampling.skipped) if not settings.hides(*name)):
+        notes.append(
+            f"No sample could be read from {skipped}, so only the names of the columns were judged. "
+            "`remit doctor` tries again."
+        )
     return notes
 
 

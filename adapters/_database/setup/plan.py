@@ -35,6 +35,7 @@ class Request:
         saved: The settings of an earlier run.
         marker_schema: The schema for a first run. Logins belong to the whole server, so it must be unique there.
         variable: Returns the value of an environment variable, or an empty string.
+        only: The names to add to the allow list.
         logins: The reader and the writer with their passwords, if they exist already.
         is_for_administrator: Someone with more rights will run the SQL.
         all_rows: Whether to add row security policies for the logins. None keeps the saved choice.
@@ -50,6 +51,7 @@ class Request:
     leave_out: Sequence[str] = ()
     include: Sequence[str] = ()
     mask: Sequence[str] = ()
+    only: Sequence[str] = ()
     logins: Sequence[tuple[str, str | None]] = ()
     is_for_administrator: bool = False
     all_rows: bool | None = None

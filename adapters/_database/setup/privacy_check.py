@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from typing import Final
 
 from adapters._database.connection.client import Database
@@ -10,7 +12,8 @@ from adapters._database.privacy.masks import with_pseudonyms
 from adapters._database.privacy.screening import SecretColumns
 from adapters._database.settings import quoted
 from adapters._database.setup.notes import name_list
-from remit import Rejected
+from adapters._database.setup.sampling import QUERY_TIMEOUT_S, SampleSql, Sampling
+from remit import Rejected, Secrecy, Unavailable
 
 _AGAIN: Final = "Run `remit wrap NAME --database URL` again"
 _IF_RENAMED: Final = f"{_AGAIN}, with --leave-out or --mask for a new name."
@@ -30,6 +33,32 @@ async def privacy_warnings(client: Database) -> list[Rejected]:
         problem = f"These are masked or left out but no longer exist, so some reads fail: {name_list(missing)}."
         warnings.append(Rejected("left_out_missing", f"{problem} {_IF_RENAMED}"))
     return warnings + await _broken_masks(client, types)
+
+
+async def sample_warnings(client: Database) -> list[Rejected]:
+    """Sample the readable columns, which may have been empty at setup. It is too slow for a worker's own checks."""
+    settings = client.settings
+    async with client.reading() as session:
+        listed = (await session.run(SampleSql.of(settings.kind).columns)).rows
+    sampling = await asyncio.to_thread(Sampling, settings, listed)
+    while query := sampling.next_query():
+        rows = None
+        with suppress(Rejected, Unavailable):
+            async with client.reading(QUERY_TIMEOUT_S) as session:
+                rows = (await session.run(query)).rows
+        await asyncio.to_thread(sampling.record, rows)
+    label = settings.location.label
+    warnings = [
+        Rejected(
+            "secret_column_readable",
+            f"Agents can read {label('.'.join(name))} ({reason}). {_AGAIN} to leave it out, "
+            "or with --include to keep it.",
+        )
+        for name, reason in sampling.reasons(Secrecy.SECRET).items()
+    ]
+    if skipped := name_list(label(".".join(table)) for table in sorted(sampling.skipped)):
+        warnings.append(Rejected("check_incomplete", f"No sample could be read from {skipped} to look for secrets."))
+    return warnings
 
 
 async def _broken_masks(client: Database, types: Types) -> list[Rejected]:

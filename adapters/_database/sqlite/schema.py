@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final
 
 from adapters._database.connection.session import Session
 from adapters._database.reads.schema import Schema, with_masks
 from adapters._database.sqlite.column_types import SQLITE_TABLES
 from adapters._database.sqlite.location import SQLITE_SCHEMA
+from remit import Rejected
 
 _DETAILS: Final = "SELECT type, name, sql FROM sqlite_master WHERE tbl_name = ?1 COLLATE NOCASE AND sql NOT NULL"
 
@@ -25,15 +27,19 @@ class SqliteSchema(Schema):
         tables = []
         for name in chosen:
             parts = (await session.run(_DETAILS, [name])).rows
-            prefix = f"{SQLITE_SCHEMA}.{name}.".lower()
             table = {
                 "name": name,
                 "definition": next(str(sql) for kind, _, sql in parts if kind in ("table", "view")),
-                "left_out": [
-                    entry[len(prefix) :] for entry in session.settings.leave_out if entry.lower().startswith(prefix)
-                ],
+                "left_out": await _hidden_columns(session, name),
                 "unique_indexes": [str(sql) for _, _, sql in parts if str(sql).startswith("CREATE UNIQUE")],
                 "triggers": [trigger for kind, trigger, _ in parts if kind == "trigger"],
             }
             tables.append(with_masks(session.settings, (SQLITE_SCHEMA, name), table))
         return tables
+
+
+async def _hidden_columns(session: Session, table: str) -> list[str]:
+    with suppress(Rejected):  # a broken view, or a virtual table whose module is missing
+        rows = (await session.run("SELECT name FROM pragma_table_xinfo(?1)", [table])).rows
+        return [column for (column,) in rows if session.settings.hides(SQLITE_SCHEMA, table, column)]
+    return []

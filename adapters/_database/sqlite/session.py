@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sqlite3
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Collection, Sequence
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
@@ -16,6 +16,7 @@ from sqlalchemy.pool import NullPool
 
 from adapters._database.connection.session import Row, Rows, Session
 from adapters._database.settings import MARKER_TABLE, Settings
+from adapters._database.sqlite.column_types import SQLITE_TABLES, SQLITE_TYPES
 from adapters._database.sqlite.location import SQLITE_SCHEMA
 from remit import Rejected, Unavailable
 
@@ -86,6 +87,8 @@ class SqliteSession(Session):
     has_logins = False
     _is_ending = False
     _is_reader = False
+    _tables: Collection[str] = ()
+    _unlisted: Sequence[str] = ()
 
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
@@ -114,8 +117,16 @@ class SqliteSession(Session):
         await self.driver.set_progress_handler(lambda: self._is_ending, _STEPS_PER_CHECK)
         await self.driver.executescript(f"PRAGMA foreign_keys = ON; BEGIN {'IMMEDIATE' if is_writer else 'DEFERRED'}")
         if not is_writer:
+            if self.settings.only:
+                await self._load_unlisted()
             self._is_reader = True
             await self.driver.set_authorizer(self.authorize_reader)
+
+    async def _load_unlisted(self) -> None:
+        """The allow list is about the application's tables. SQLite also asks about its own, and about WITH queries."""
+        self._tables = {name.lower() for name, _ in (await self.run(SQLITE_TABLES)).rows}
+        columns = (row[:3] for row in (await self.run(SQLITE_TYPES)).rows)
+        self._unlisted = [".".join(name) for name in columns if not self.settings.allows(*name)]
 
     async def read_everything(self) -> None:
         """Remove the reader's authorizer. The file stays open read-only."""
@@ -139,7 +150,7 @@ class SqliteSession(Session):
         is_natural = _mentions(text, "natural") and _mentions(text, "join")
         if not (is_natural or _mentions(text, "using")):
             return
-        entries = [_unquoted(entry).split(".")[1:] for entry in self.settings.leave_out]
+        entries = [_unquoted(entry).split(".")[1:] for entry in (*self.settings.leave_out, *self._unlisted)]
         for table, *column in filter(None, [*entries, [MARKER_TABLE], *([name] for name in _TABLES_WITH_RAW_VALUES)]):
             if _mentions(text, table) and (is_natural or all(_mentions(text, part) for part in column)):
                 raise Rejected("permission_denied", f"Part of {table} is left out, so join it with ON.")
@@ -150,7 +161,8 @@ class SqliteSession(Session):
         if action == sqlite3.SQLITE_READ and self.reads_markers:
             is_allowed = name == MARKER_TABLE
         elif action == sqlite3.SQLITE_READ:
-            is_allowed = not (name in _TABLES_WITH_RAW_VALUES or self.settings.hides(SQLITE_SCHEMA, name, second or ""))
+            is_hidden = self.settings.hides if name in self._tables else self.settings.leaves_out
+            is_allowed = not (name in _TABLES_WITH_RAW_VALUES or is_hidden(SQLITE_SCHEMA, name, second or ""))
         elif action == sqlite3.SQLITE_PRAGMA:
             is_allowed = name in _READER_PRAGMAS
         elif action == sqlite3.SQLITE_FUNCTION:

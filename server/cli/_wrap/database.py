@@ -34,8 +34,9 @@ CONNECTOR: Final = "database"
 _PASSWORDS: Final = ("reader_password", "writer_password")
 _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
-    *("leave_out", "include", "mask", "mask_credentials", "settings_tables"),
+    *("leave_out", "include", "only", "mask", "mask_credentials", "settings_tables"),
     *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
+    *("reasons", "schema_outline"),
 )
 _ROW_CHOICES: Final = """
 Run it?
@@ -58,6 +59,7 @@ class DatabaseOptions:
     writer: str | None
     print_sql: bool
     mask: Sequence[str] = ()
+    only: Sequence[str] = ()
     all_rows: bool | None = None
     policy_settings: Sequence[str] = ()
     subscribers_have: str | None = None
@@ -81,6 +83,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             leave_out=options.leave_out,
             include=options.include,
             mask=options.mask,
+            only=options.only,
             logins=_existing_logins(options),
             is_for_administrator=options.print_sql,
             all_rows=options.all_rows,

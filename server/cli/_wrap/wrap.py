@@ -38,6 +38,7 @@ _CONNECTOR_OPTIONS: Final = {
         "leave_out",
         "include",
         "mask",
+        "only",
         "reader",
         "writer",
         "print_sql",
@@ -89,6 +90,10 @@ _LeaveOutOption = Annotated[
 ]
 _IncludeOption = Annotated[
     Words, typer.Option(metavar="NAME", help="With --database: show something that is left out. Repeatable.")
+]
+_OnlyOption = Annotated[
+    Words,
+    typer.Option(metavar="NAME", help="With --database: an allow list of tables and TABLE.COLUMN. Repeatable."),
 ]
 _MaskOption = Annotated[
     Words, typer.Option(metavar="COLUMN", help="With --database: give agents a pseudonym of TABLE.COLUMN. Repeatable.")
@@ -203,6 +208,7 @@ def wrap(
     leave_out: _LeaveOutOption = None,
     include: _IncludeOption = None,
     mask: _MaskOption = None,
+    only: _OnlyOption = None,
     reader: _ReaderOption = None,
     writer: _WriterOption = None,
     print_sql: _PrintSqlOption = False,
@@ -289,6 +295,7 @@ def _wrap_database(given: SimpleNamespace) -> None:
         leave_out=given.leave_out or (),
         include=given.include or (),
         mask=given.mask or (),
+        only=given.only or (),
         reader=given.reader,
         writer=given.writer,
         print_sql=given.print_sql,

@@ -3,6 +3,7 @@
 import io
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import ANY
 
 import psycopg
 import pytest
@@ -133,7 +134,9 @@ async def test_running_it_again_adds_new_tables_and_keeps_the_choices(db, desk):
     assert "OWNER@" in (await desk.asks("wrap", "shop")).document["error"]["fix"]
     await wrapped(desk, db, "--leave-out", "users.ssn")
     assert section(desk) == before | {
-        "leave_out": [f"{db.schema}.{name}" for name in ("audit", "users.ssn", "vault.secret")]
+        "leave_out": [f"{db.schema}.{name}" for name in ("audit", "users.ssn", "vault.secret")],
+        "reasons": ANY,
+        "schema_outline": ANY,
     }
     assert rows_as(desk, db, "reader", "SELECT city, password_hash FROM users") == [(None, "hidden-value")]
     assert rows_as(desk, db, "writer", "SELECT id FROM vault") == []
@@ -277,10 +280,10 @@ async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatc
 
 
 @on_all_databases
-async def test_a_renamed_column_that_was_left_out_is_pointed_out(db, desk):
+async def test_a_dropped_column_that_was_left_out_is_pointed_out(db, desk):
     db.sql(SHOP)
     await wrapped(desk, db, "--leave-out", "users.ssn")
-    db.sql("ALTER TABLE users RENAME COLUMN ssn TO tax_number")
+    db.sql("ALTER TABLE users DROP COLUMN ssn")
     assert any("No longer found" in note and "users.ssn" in note for note in (await wrapped(desk, db))["notes"])
 
 

@@ -35,13 +35,15 @@ from adapters._database.mysql.setup.logins import (
 from adapters._database.mysql.setup.placement import backup_notes, with_remit_database
 from adapters._database.mysql.setup.replication import NO_DATABASE, in_databases
 from adapters._database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
+from adapters._database.mysql.setup.sampling import sample_mysql
 from adapters._database.mysql.setup.scripts import own_account
 from adapters._database.mysql.setup.survey import Survey, engine_warnings, survey
 from adapters._database.mysql.setup.url import OwnerLogin, parse_owner_url
 from adapters._database.settings import Settings
-from adapters._database.setup.leave_out import refuse_journal, usable_tables, with_leave_out
+from adapters._database.setup.decisions import decide_privacy
+from adapters._database.setup.leave_out import refuse_journal, usable_tables
 from adapters._database.setup.logins import has_own_logins, login_settings
-from adapters._database.setup.notes import describe_leave_out, describe_tables, name_list, privacy_notes
+from adapters._database.setup.notes import describe_tables, name_list, privacy_notes
 from adapters._database.setup.plan import ASK_ADMINISTRATOR, Plan, Request, Setup, SetupError, other_database
 from adapters._database.setup.survey import Relation
 from remit import Rejected, Unavailable
@@ -112,7 +114,7 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
         is_same_place = saved.describe() == settings.describe()
         if database_name(saved) != found.database or not (has_marker or is_same_place):
             raise other_database(saved)
-    settings = with_leave_out(settings, found.relations, request.leave_out, request.include, request.mask, found.flow)
+    settings, decisions = decide_privacy(settings, found.relations, found.flow, request, partial(sample_mysql, owner))
     refuse_journal(settings, found.relations)
     reader, new_reader = asyncio.run(planned_login(settings, is_writer=False, is_first_run=saved is None))
     writer, new_writer = asyncio.run(planned_login(settings, is_writer=True, is_first_run=saved is None))
@@ -127,7 +129,7 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
         require_limited_reader(settings, found, reader)
         offered = readable_relations(settings, found, reader, writer)
     statements = _statements(settings, found, saved, [*creation, *grants])
-    notes = _table_notes(settings, found, offered) + _server_notes(settings, found, request)
+    notes = _table_notes(settings, found, offered, decisions) + _server_notes(settings, found, request)
     if creation and request.is_for_administrator:
         notes.append("This SQL contains the passwords of the new logins. Keep it secret.")
     return Plan(
@@ -184,8 +186,8 @@ def _login_host(given: str, owners_host: str, saved: Settings | None) -> str:
     return kept
 
 
-def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation]) -> list[str]:
-    notes = describe_tables(settings, offered) + describe_leave_out(settings, found.relations)
+def _table_notes(settings: Settings, found: Survey, offered: Sequence[Relation], decisions: Sequence[str]) -> list[str]:
+    notes = describe_tables(settings, offered) + list(decisions)
     notes += privacy_notes(settings, {name: found.flow.types[name] for name in usable_tables(settings, offered)})
     functions = name_list(each.name for each in found.routines if each.kind == "FUNCTION")
     if functions and has_own_logins(settings):

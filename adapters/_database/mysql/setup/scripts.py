@@ -79,7 +79,7 @@ def reader_grants(settings: Settings, found: Survey) -> list[Grant]:
     grants = []
     for table in shown_tables(settings, found.relations):
         shown = frozenset(name for name in table.columns if not settings.hides(table.schema, table.name, name))
-        if len(shown) == len(table.columns):
+        if len(shown) == len(table.columns) and not settings.only:  # a grant on the table covers new columns
             grants.append(Grant("SELECT", table.schema, table.name))
         elif shown:
             grants.append(Grant("SELECT", table.schema, table.name, shown))
@@ -95,7 +95,8 @@ def writer_grants(settings: Settings, found: Survey) -> list[Grant]:
     grants = []
     for table in found.relations:
         privileges: Sequence[str] = _WRITES
-        if settings.hides(table.schema, table.name):
+        is_hidden = settings.leaves_out if table.is_sequence else settings.hides
+        if is_hidden(table.schema, table.name):
             privileges = ["SELECT"] if table.name in found.indirect_tables else []
         elif table.is_sequence:
             privileges = ["SELECT", "INSERT"]

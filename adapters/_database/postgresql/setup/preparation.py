@@ -20,17 +20,14 @@ from adapters._database.postgresql.setup.needs import Needs
 from adapters._database.postgresql.setup.reader_rights import READER_RIGHTS
 from adapters._database.postgresql.setup.replication import PUBLICATIONS, how_to_confirm, replication_warning
 from adapters._database.postgresql.setup.row_security import SECURED_TABLES, RowSecurity, with_row_choices
+from adapters._database.postgresql.setup.sampling import sample_postgresql
 from adapters._database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
 from adapters._database.postgresql.setup.url import connection_parameters, stored_url
 from adapters._database.settings import MARKER_TABLE, Settings
-from adapters._database.setup.leave_out import (
-    refuse_journal,
-    shown_tables,
-    usable_tables,
-    with_leave_out,
-)
+from adapters._database.setup.decisions import decide_privacy
+from adapters._database.setup.leave_out import refuse_journal, shown_tables, usable_tables
 from adapters._database.setup.logins import has_own_logins, login_settings
-from adapters._database.setup.notes import describe_leave_out, describe_tables, name_list, privacy_notes
+from adapters._database.setup.notes import describe_tables, name_list, privacy_notes
 from adapters._database.setup.plan import (
     ASK_ADMINISTRATOR,
     LOCK_TIMEOUT_S,
@@ -98,7 +95,7 @@ def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Re
     if request.saved and request.saved.url != settings.url and not has_marker:
         raise other_database(request.saved)
     flow = postgresql_data_flow(owner)
-    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
+    settings, decisions = decide_privacy(settings, relations, flow, request, partial(sample_postgresql, owner))
     settings = with_row_choices(settings, request.all_rows, request.policy_settings)
     publications = tuple(name for (name,) in owner.execute(PUBLICATIONS))
     if request.are_subscribers_ready:
@@ -119,7 +116,7 @@ def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Re
         statements += scripts.grant_statements(settings, relations)
     grants, policies, access_notes, offers_row_choice = _planned_access(owner, settings, offered, request)
     statements += [*grants, *policies, *mask_statements(settings, request.saved, flow.types)]
-    notes = describe_tables(settings, offered) + describe_leave_out(settings, relations)
+    notes = describe_tables(settings, offered) + decisions
     usable = usable_tables(settings, offered)
     notes += privacy_notes(settings, {name: flow.types[name] for name in flow.types if name in usable})
     notes += access_notes + backups.notes() + login_notes

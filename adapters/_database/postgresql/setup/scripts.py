@@ -84,9 +84,9 @@ def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -
 
 
 def _column_grants(settings: Settings, table: Relation) -> list[str]:
-    """Limit the reader to the columns of a table that are not left out. Empty if none is left out."""
+    """Limit the reader to the columns of a table that are not left out. Empty if it may read all."""
     shown = [column for column in table.columns if not settings.hides(table.schema, table.name, column)]
-    if len(shown) == len(table.columns):
+    if len(shown) == len(table.columns) and not settings.only:  # a grant on the table covers new columns
         return []
     reader = quoted(settings.reader)
     revoke = f"REVOKE ALL ON {_names([table])} FROM {reader}"

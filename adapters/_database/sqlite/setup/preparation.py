@@ -15,10 +15,12 @@ from urllib.parse import unquote
 
 from adapters._database.privacy.masks import KEY_ROW
 from adapters._database.settings import MARKER_TABLE, Settings, literal
-from adapters._database.setup.leave_out import refuse_journal, with_leave_out, without_missing_names
-from adapters._database.setup.notes import describe_leave_out, describe_tables, privacy_notes
+from adapters._database.setup.decisions import decide_privacy
+from adapters._database.setup.leave_out import refuse_journal, without_missing_names
+from adapters._database.setup.notes import describe_tables, privacy_notes
 from adapters._database.setup.plan import LOCK_TIMEOUT_S, Plan, Request, Setup, SetupError, other_database
 from adapters._database.setup.url import EXAMPLE, SCHEME
+from adapters._database.sqlite.setup.sampling import sample_sqlite
 from adapters._database.sqlite.setup.survey import sqlite_data_flow, sqlite_relations
 
 MARKER_STATEMENTS: Final = (
@@ -73,9 +75,9 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
         raise other_database(request.saved)
     settings = Settings(**request.earlier_settings | {"path": str(path)})
     flow = sqlite_data_flow(file)
-    settings = with_leave_out(settings, relations, request.leave_out, request.include, request.mask, flow)
+    settings, decisions = decide_privacy(settings, relations, flow, request, partial(sample_sqlite, file))
     refuse_journal(settings, relations)
-    notes = describe_tables(settings, relations) + describe_leave_out(settings, relations)
+    notes = describe_tables(settings, relations) + decisions
     notes += privacy_notes(settings, flow.types)
     settings = without_missing_names(settings, relations)
     if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):

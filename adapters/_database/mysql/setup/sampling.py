@@ -1,0 +1,68 @@
+"""Samples the values of columns on MySQL and MariaDB."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from asyncmy.errors import MySQLError
+
+from adapters._database.mysql.errors import is_from_server, reason
+from adapters._database.mysql.inspection.readable_columns import TYPE_NAME
+from adapters._database.mysql.names import quoted
+from adapters._database.mysql.setup.connection import connected
+from adapters._database.mysql.setup.url import OwnerLogin
+from adapters._database.settings import Settings
+from adapters._database.setup.plan import SetupError
+from adapters._database.setup.sampling import QUERY_TIMEOUT_S, VALUE_CHARS_MAX, SampleSql, Sampling
+
+# A login with rights on single columns cannot see foreign keys, so an indexed ID counts as one.
+_COLUMNS: Final = f"""
+SELECT table_schema, table_name, column_name, {TYPE_NAME},
+  CASE WHEN column_key = 'PRI' THEN 'primary' WHEN column_key = 'MUL' AND LOWER(column_name) LIKE '%id' THEN 'foreign'
+    ELSE '' END
+FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name NOT IN (
+  SELECT table_name FROM information_schema.views WHERE table_schema = DATABASE())
+"""  # noqa: S608 - only a constant is inserted
+
+
+class MysqlSampleSql(SampleSql):
+    """Values travel as hexadecimal text. The server copies the rows that it searches, so it searches fewer."""
+
+    columns = _COLUMNS
+    rows_max = 2000
+    quoted = staticmethod(quoted)
+
+    def cut(self, column: str, type_name: str) -> str:
+        """Return the first bytes, or the first characters in UTF-8."""
+        start = f"LEFT({column}, {VALUE_CHARS_MAX})"
+        return start if type_name.endswith(("blob", "binary")) else f"CONVERT({start} USING utf8mb4)"
+
+    def encoded(self, value: str) -> str:
+        """Return the bytes as text."""
+        return f"HEX({value})"
+
+
+def sample_mysql(owner: OwnerLogin, settings: Settings) -> Sampling:
+    """Sample on a connection of its own. Raises SetupError if that fails."""
+    try:
+        return asyncio.run(_sample(owner, settings))
+    except MySQLError as error:
+        problem = f"Cannot sample the database's columns: {reason(error)}."
+        raise SetupError("setup_failed", problem, "Nothing was changed. Try again.") from None
+
+
+async def _sample(owner: OwnerLogin, settings: Settings) -> Sampling:
+    is_mariadb = settings.location.product == "MariaDB"
+    timeout = f"max_statement_time = {QUERY_TIMEOUT_S}" if is_mariadb else f"max_execution_time = {QUERY_TIMEOUT_S}000"
+    async with connected(owner.address, owner.user, owner.password) as query:
+        sampling = Sampling(settings, await query(_COLUMNS))
+        await query(f"SET SESSION {timeout}, lock_wait_timeout = 1")
+        while sql := sampling.next_query():
+            try:
+                sampling.record(await query(sql))
+            except MySQLError as error:
+                if not is_from_server(error):
+                    raise
+                sampling.record(None)
+    return sampling
