@@ -12,6 +12,7 @@ from pathlib import Path
 from tests.benchmarks import (
     daily,
     database,
+    database_masking,
     database_mysql,
     database_setup,
     governed,
@@ -43,6 +44,7 @@ SECTIONS = {
     "mysql": partial(database_mysql.report, "mysql"),
     "mariadb": partial(database_mysql.report, "mariadb"),
     "tables": database_setup.report,
+    "masking": database_masking.report,
     "sqlite": throughput.on_sqlite,
     "postgresql": throughput.on_postgresql,
     "remote": remote.report,

@@ -22,6 +22,10 @@ class PostgresqlRestorer(Restorer):
     overriding = " OVERRIDING SYSTEM VALUE"
     prefix = "left(CAST({} AS text), 64)"
 
+    @staticmethod
+    def prefix_text(prefix: str) -> str:
+        return prefix
+
     async def column_numbers(self, table: Table) -> tuple[str, dict[str, int]]:
         rows = (await self.source.session.run(_COLUMN_NUMBERS, [table.schema, table.name])).rows
         return rows[0][0] if rows else "", {name: int(number) for _, name, number in rows}

@@ -252,7 +252,11 @@ class SearchDerivation(Derivation):
         key = self.source.key(self.table)
         names = self.source.columns(self.table)
         if is_slim and key and cells:
-            names = tuple(dict.fromkeys((*key, *(name for name in self.written if name in names))))
+            names = tuple(
+                dict.fromkeys(
+                    (*key, *(name for name in self.written if name in names), *self.table.name_columns.values())
+                )
+            )
         unread = {name: LEFT_OUT for name in self.written if name not in names}
         planned = list(self.source.overlay.rows[self.table.root].items())
         items = self.source.select_list(self.table, names, self.alias)

@@ -20,14 +20,15 @@ from adapters._database.preview.screening import screen
 from adapters._database.preview.time_limit import PREVIEW_S_MAX, TimeLimit
 from adapters._database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
 from adapters._database.preview.write_checks import WriteChecks
+from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, list_changes
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Catalog, Table, Trigger
 from adapters._database.rows.changes import Overlay
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.hidden_errors import without_setting_values
-from adapters._database.rows.masking import refuse_computed_mask, refuse_mask
+from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
+from adapters._database.rows.masking import refuse_computed_mask, refuse_mask, remember_secrets
 from adapters._database.rows.source import RowSource, open_catalog
 from remit import Change, ChangeAction, Fact, Preview, Rejected
 
@@ -124,16 +125,23 @@ async def forecast(
     found = []
     limit = TimeLimit(preview_timeout_s(database)) if for_page else None
     async with database.reading(limit.limit_s if limit else timeout_s(database)) as session:
+        await finder_of(database).learn(session, "\n".join(each.sql for each in statements), catalog.secrets)
+        masker = finder_of(database).masker(catalog.secrets)
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         checks = WriteChecks.of(database.settings.kind)(database, source)
         for index, requested in enumerate(statements):
-            with numbered(index, len(statements)), without_setting_values(database.settings, requested.sql):
+            with (
+                numbered(index, len(statements)),
+                without_secret_values(masker),
+                without_setting_values(database.settings, requested.sql),
+            ):
                 if database.settings.mask_credentials:
                     refuse_mask(requested.sql)
                 async with checks.explaining_errors():
                     effect = await predict(source, await screen(source, requested.sql), requested.rows, limit)
                 if database.settings.mask_credentials:
                     refuse_computed_mask(source.dialect, effect.changes)
+                    remember_secrets(source.dialect, ((each, each.before) for each in effect.changes))
                 await checks.require_allowed(effect)
                 effect.notes += await doubtful_checks(source, effect.changes)
                 announce(source.dialect, effect)
@@ -156,7 +164,7 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
     rows = [change for part in parts for change in part.changes]
     rows += [change for part in parts if part.patterns for change in part.patterns.examples()]
     labels = await read_labels(database, found.catalog, found.dialect, rows, earlier)
-    listed = list_changes(parts, labels, is_proposal=True)
+    listed = list_changes(parts, labels, is_proposal=True, proposed=_proposed_strings(found))
     warnings = []
     notes = display.trigger_notes(found.triggers)
     for index, effect in enumerate(found.effects):
@@ -182,6 +190,11 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         warning=" ".join(dict.fromkeys(warnings)),
         is_provisional=not earlier.is_exact,
     )
+
+
+def _proposed_strings(found: Forecast) -> set[str]:
+    tokens = (token for effect in found.effects for token in effect.screened.statement.text.tokens)
+    return {token.text for token in tokens if token.kind == "string"}
 
 
 def _undo_notes(found: Forecast) -> list[str]:

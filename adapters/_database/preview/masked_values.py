@@ -13,11 +13,8 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.preview.prediction import Effect
 from adapters._database.privacy.masks import KEY_ROW
-from adapters._database.review.patterns import Patterns
 from adapters._database.rows.catalog import Catalog, Table
 from adapters._database.rows.changes import Overlay, Row, RowChange, by_table, known, pick
-from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.masking import for_agent
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import literal
 
@@ -53,16 +50,6 @@ async def unmask(database: Database, catalog: Catalog, effects: Sequence[Effect]
         if change.before and name in change.before and (change.after is None or name in change.written)
     )
     return Unmasked(shown, hashlib.sha256("".join([salt, *lost]).encode()).hexdigest())
-
-
-def without_credentials(dialect: Dialect, effect: Effect) -> Effect:
-    """Return a copy for an agent's preview. Patterns that could quote a credential are reduced to their count."""
-    patterns = effect.patterns
-    if patterns and any(for_agent(dialect, change) is not change for change in patterns.examples()):
-        patterns = Patterns(dialect)
-        patterns.all.count = effect.rows
-        patterns.all.examples = [for_agent(dialect, effect.changes[0])]
-    return replace(effect, changes=[for_agent(dialect, change) for change in effect.changes], patterns=patterns)
 
 
 async def page_salt(session: Session, changes: Sequence[RowChange]) -> str:

@@ -1,4 +1,4 @@
-"""Masks the values of settings, and of keys in JSON, YAML and PHP-serialized text, that are named like secrets.
+"""Finds and masks the secrets in a value: by the names of settings and keys, by their form, and as known values.
 
 Documents are scanned and not parsed, because a read can return a part of one.
 """
@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Final, NamedTuple
 
+from adapters._database.privacy.known_secrets import KnownSecrets
+from adapters._database.privacy.masks import PREFIX, PSEUDONYM
 from adapters._database.privacy.secret_names import is_secret_key
-from remit import CREDENTIAL_MASK, mask_credentials
+from remit import CREDENTIAL_MASK, find_secrets
 
 _NO_SECRET: Final = re.compile(
     r"|-?\d{1,3}|[tfyn]|true|false|yes|no|on|off|null|none|(en|dis)abled|\[\]|\{\}|a:0:\{\}", re.I
@@ -31,13 +34,34 @@ _NESTED_START: Final = re.compile(r'[\[{]|a:\d++:\{|O:\d++:"')
 _NESTED_PART: Final = re.compile(rf"{_PHP_STRING.pattern}|{_STRING}|[\[\]{{}}]", re.S)
 _DEPTHS: Final = {"[": 1, "{": 1, "]": -1, "}": -1}
 _QUOTED_DOCUMENT: Final = re.compile(rf'(?<!\\)(?="(?:[\[{{]|a:\d|---)){_STRING}', re.S)
+_JSON_CHARACTER: Final = re.compile(r"\\u[0-9a-fA-F]{4}|\\[\"\\/bfnrt]|.", re.S)
+_STRING_OR_KEY: Final = re.compile(rf"({_STRING})(\s*+:)?", re.S)
+_DOCUMENT: Final = re.compile(r'^(?:\[*\s*\{\s*"|\[\s*"|a:\d++:\{|---)', re.M)
+_BEYOND_HEX: Final = re.compile(r"[^\0\d a-f:.+-]")
+_UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_SAME_DIGITS: Final = str.maketrans("123456789", "000000000")
+_NESTED_CHARS_MIN: Final = 8
+
+
+class Span(NamedTuple):
+    """Where a secret is. `quote` goes around its mask, so that a document keeps its syntax."""
+
+    start: int
+    end: int
+    quote: str = ""
 
 
 @dataclass(frozen=True)
 class Masker:
-    """Masks values by their names, except for the names in `readable`."""
+    """Masks secrets, except those of the settings and keys in `readable`.
+
+    Attributes:
+        judges_form: If false, only names and known values count.
+    """
 
     readable: Collection[str] = ()
+    known: KnownSecrets = field(default_factory=KnownSecrets)
+    judges_form: bool = True
 
     def is_secret(self, name: str, value: str, *, is_setting: bool = False) -> bool:
         """Return whether the name is that of a secret, and the value is more than a switch or a count."""
@@ -47,40 +71,137 @@ class Masker:
         return is_secret_key(name, is_setting=is_setting, is_number=value.isdigit())
 
     def value(self, text: str, settings: Collection[str] = ()) -> str:
-        """Return a value as agents get it. `settings` are the names of the settings that it may belong to."""
+        """Return a value without its secrets. `settings` are the names of the settings that it may belong to."""
+        spans = self.spans(text, settings)
+        return with_masks(text, spans, [CREDENTIAL_MASK] * len(spans)) if spans else text
+
+    def secrets(self, text: str, settings: Collection[str] = ()) -> list[str]:
+        """Return the secrets in a value, as a query would extract them."""
+        return [each for span in self.spans(text, settings) for each in extracted(text, span)]
+
+    def may_mask(self, texts: Collection[str]) -> bool:
+        """Return False if none of these values has a secret. It is much faster than masking each one."""
+        whole = "\0".join(texts)
+        if self.known.may_be_in(whole):
+            return True
+        if not _BEYOND_HEX.search(whole):  # numbers, times, UUIDs and digests
+            return False
+        examples = _examples_of_forms(texts, whole)
+        joined = "\n".join(examples)
+        if '\\"' in joined or _DOCUMENT.search(joined):
+            return any(map(self.spans, examples))
+        return any(self._members(joined, _KEY)) or (self.judges_form and bool(find_secrets(joined)))
+
+    def spans(self, text: str, settings: Collection[str] = ()) -> list[Span]:
+        """Return the secrets of a value, in order and without overlaps."""
         if any(self.is_secret(name, text, is_setting=True) for name in settings):
-            return CREDENTIAL_MASK
-        if "PRIVATE KEY" in text:
-            text = mask_credentials(text)
+            return [Span(0, len(text))]
+        found: list[Span] = []
+        exempt: list[Span] = []
+        for span, is_secret in self._named(text):
+            (found if is_secret else exempt).append(span)
+        if PREFIX in text:
+            exempt += (Span(*match.span()) for match in PSEUDONYM.finditer(text))
+        others = self.known.spans(text)
+        if self.judges_form and not _NO_SECRET.fullmatch(text):
+            others += self._by_form(text, settings)
+        for start, end in others:
+            if not any(each.start <= start and end <= each.end for each in exempt):
+                found.append(Span(start, end))
+        return _merged(found)
+
+    def _by_form(self, text: str, settings: Collection[str]) -> Iterator[tuple[int, int]]:
+        """With a name, the detector takes a text for data. A phrase under a title such as `Top Secret` is prose."""
+        names = [name for name in settings if not (" " in name and " " in text)]
+        for name in names or ["document" if _DOCUMENT.match(text) else ""]:
+            if name not in self.readable:
+                yield from (
+                    each for each in find_secrets(text, name=name) if name or not _is_word_of_sentence(text, *each)
+                )
+
+    def _named(self, text: str) -> Iterator[tuple[Span, bool]]:
+        """Yield the values of keys that are named like secrets with True, and of those in `readable` with False."""
         if text.startswith("---"):
-            text = self._members(text, _YAML_KEY)
+            yield from self._members(text, _YAML_KEY)
         if '\\"' in text:
-            text = _QUOTED_DOCUMENT.sub(self._quoted_document, text)
-        return self._members(text, _KEY) if '"' in text else text
+            for string in _QUOTED_DOCUMENT.finditer(text):
+                yield from self._quoted_document(string)
+        yield from self._members(text, _KEY)
 
-    def _members(self, text: str, keys: re.Pattern[str]) -> str:
-        parts = []
+    def _members(self, text: str, keys: re.Pattern[str]) -> Iterator[tuple[Span, bool]]:
         position = 0
-        for key in keys.finditer(text):
+        for key in keys.finditer(text) if keys is _YAML_KEY or '"' in text else ():
             name = key[key.lastgroup or 0]
-            if key.end() <= position or not is_secret_key(name) or _is_php_value(text, key):
-                continue
-            start, end = _value_span(text, key)
-            if self.is_secret(name, text[start:end]):
-                parts += [text[position:start], CREDENTIAL_MASK if key.lastgroup == "php" else f'"{CREDENTIAL_MASK}"']
-                position = end
-        return "".join([*parts, text[position:]])
+            if name in self.readable:
+                yield Span(*_value_span(text, key)), False
+            elif key.end() > position and is_secret_key(name) and not _is_php_value(text, key):
+                start, end = _value_span(text, key)
+                if self.is_secret(name, text[start:end]):
+                    yield Span(start, end, "" if key.lastgroup == "php" else '"'), True
+                    position = end
 
-    def _quoted_document(self, string: re.Match[str]) -> str:
-        """Mask a document that is stored in a JSON string, whose end may be cut off."""
-        for candidate in (string[0], f'{string[0]}"', string[0].rpartition("\\")[0] + '"'):
-            try:
-                document = json.loads(candidate)
-            except ValueError:
-                continue
-            masked = self.value(document)
-            return string[0] if masked == document else json.dumps(masked)
-        return string[0]
+    def _quoted_document(self, string: re.Match[str]) -> Iterator[tuple[Span, bool]]:
+        """Search a document that is stored in a JSON string, whose end may be cut off."""
+        escaped = _JSON_CHARACTER.findall(string[0], 1)
+        if escaped[-1] == '"':
+            escaped.pop()
+        document = "".join(json.loads(f'"{each}"') if len(each) > 1 else each for each in escaped)
+        offsets = list(accumulate(map(len, escaped), initial=string.start() + 1))
+        for span, is_secret in self._named(document):
+            yield Span(offsets[span.start], offsets[span.end], json.dumps(span.quote)[1:-1]), is_secret
+
+
+def _examples_of_forms(texts: Collection[str], whole: str) -> list[str]:
+    """Values that differ only in their digits and UUIDs are judged alike, so return the first and last of each form."""
+    forms = _UUID.sub("U", whole).translate(_SAME_DIGITS).split("\0")
+    if len(forms) != len(texts):  # a value has a NUL character
+        return list(texts)
+    pairs = list(zip(forms, texts, strict=True))
+    return list({*dict(pairs).values(), *dict(reversed(pairs)).values()})
+
+
+def _is_word_of_sentence(text: str, start: int, end: int) -> bool:
+    """A subject such as `My password: forgotten` looks like a line of a configuration file."""
+    return text[start:end].isalpha() and text.endswith(": ", 0, start) and " " in text[: start - 2] and "\n" not in text
+
+
+def with_masks(text: str, spans: Sequence[Span], masks: Sequence[str | None]) -> str:
+    """Replace each span with its mask, or keep it if that is None."""
+    parts = []
+    position = 0
+    for span, mask in zip(spans, masks, strict=True):
+        if mask is not None:
+            parts += [text[position : span.start], span.quote, mask, span.quote]
+            position = span.end
+    return "".join([*parts, text[position:]])
+
+
+def extracted(text: str, span: Span) -> list[str]:
+    """Return a secret without its quotation marks. For an object or an array, return its longer strings."""
+    secret = text[span.start : span.end].strip()
+    for _ in range(span.quote.count("\\").bit_length()):
+        secret = _unescaped(f'"{secret}"')
+    if _NESTED_START.match(secret):
+        strings = (_unescaped(string) for string, colon in _STRING_OR_KEY.findall(secret) if not colon)
+        return [each for each in strings if len(each) >= _NESTED_CHARS_MIN] or [secret]
+    return [_unescaped(secret) if span.quote else secret]
+
+
+def _unescaped(string: str) -> str:
+    try:
+        return str(json.loads(string)) if string.startswith('"') else string
+    except ValueError:
+        return string.strip('"')
+
+
+def _merged(spans: list[Span]) -> list[Span]:
+    merged: list[Span] = []
+    for span in sorted(spans, key=lambda each: (each.start, -each.end, not each.quote)):
+        if merged and span.start < merged[-1].end:
+            merged[-1] = merged[-1]._replace(end=max(span.end, merged[-1].end))
+        else:
+            merged.append(span)
+    return merged
 
 
 def _is_php_value(text: str, key: re.Match[str]) -> bool:

@@ -15,7 +15,20 @@ _TABLE: Final = re.compile(
     r"|(^|_)(store|systems|kv|key_?values?)(_|$)"
 )
 _VALUE: Final = re.compile(r"(?P<prefix>\w*?)_?(value|(?<![a-z])val)(_(text|str|string|json))?")
-_NAME_WORDS: Final = ("key", "name", "var", "variable", "path", "setting", "option", "param", "macro", "", "id")
+_NAME_WORDS: Final = (
+    "key",
+    "name",
+    "var",
+    "variable",
+    "path",
+    "setting",
+    "option",
+    "param",
+    "macro",
+    "property",
+    "",
+    "id",
+)
 
 
 class SettingsTable(NamedTuple):

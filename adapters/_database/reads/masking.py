@@ -1,55 +1,87 @@
-"""Masks the credentials in the result of a read. The query itself runs as the agent wrote it."""
+"""Masks the secrets in the result of a read. The query itself runs as the agent wrote it."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final
 
-from adapters._database.connection.session import Row, Rows
+from adapters._database.connection.session import Rows
 from adapters._database.privacy.credentials import Masker
 from adapters._database.privacy.settings_tables import name_columns, settings_tables_in
 from adapters._database.reads.results import CUT, Result, listed_result, with_notes
-from adapters._database.reads.setting_values import SettingValues, setting_values
+from adapters._database.reads.setting_values import SettingValues, extracted_keys, setting_values
 from adapters._database.settings import Settings
 from remit import CREDENTIAL_MASK
 
 _PARSERS: Final = {"postgresql": "postgres"}
 _WARNED_VALUE: Final = re.compile(r"(The database warned: [^']*)'.*", re.S)
+_Column = tuple[str | None, ...]
 _NOTE: Final = (
-    f"{CREDENTIAL_MASK} stands for a value that is named like a secret, and a write cannot contain it. "
+    f"{CREDENTIAL_MASK} stands for a secret, and a write cannot contain it. "
     "To change another part of such a document, use replace() or a JSON function."
 )
 
 
-async def without_credentials(result: Result, sql: str, settings: Settings) -> Result:
+async def without_credentials(
+    result: Result, sql: str, settings: Settings, masker: Masker, *, is_plan: bool = False
+) -> Result:
     """Return the masked result. Raises Rejected if it has the values of settings whose names are unknown."""
     columns = result["columns"]
-    tables = settings_tables_in(settings, sql)
-    found = [setting_values(sql, _PARSERS.get(settings.kind, settings.kind), table, columns) for table in tables]
-    for value, name in name_columns(columns).items():
-        found.append(SettingValues({columns.index(value)}, {columns.index(name)}))
-    if tables and "note" in result:
-        result = result | {"note": _WARNED_VALUE.sub(r"\1'…'.", result["note"])}
-    masker = Masker(settings.unmasked_names)
-    rows = [_masked(row, found, masker) for row in result["rows"]]
-    if rows == list(map(tuple, result["rows"])):
+    found = [] if is_plan else _setting_values(sql, settings, columns)
+    if "note" in result:
+        note = _WARNED_VALUE.sub(r"\1'…'.", result["note"]) if settings_tables_in(settings, sql) else result["note"]
+        result = result | {"note": masker.value(note) if "The database warned" in note else note}
+    included = _included_columns(settings, sql)
+    original = list(zip(*result["rows"], strict=True))
+    masked = []
+    for position, values in enumerate(original):
+        own = replace(masker, judges_form=False) if columns[position].lower() in included else masker
+        masked.append(_masked_column(values, _names(found, position, original), own))
+    if masked == original:
         return result
+    rows = list(zip(*masked, strict=True))
     bounded = await listed_result(Rows(columns=columns, rows=rows, count=len(rows)), settings)  # a mask can be longer
     if len(bounded["rows"]) == len(rows) and "truncated" in result:
         bounded["truncated"] = result["truncated"]
     return with_notes(result | bounded, [_NOTE])
 
 
-def _masked(row: Row, found: Sequence[SettingValues], masker: Masker) -> Row:
-    names: dict[int, list[str]] = {}
-    for each in found:
-        for position in each.values:
-            names.setdefault(position, []).extend([*each.asked, *(row[index] or "" for index in each.names)])
-    values = []
-    for position, value in enumerate(row):
-        masked = value and masker.value(value, names.get(position, ()))
-        if masked != value and masked != CREDENTIAL_MASK and value.endswith(CUT):
-            masked = masked.removesuffix(CUT) + CUT
-        values.append(masked)
-    return tuple(values)
+def _setting_values(sql: str, settings: Settings, columns: Sequence[str]) -> list[SettingValues]:
+    dialect = _PARSERS.get(settings.kind, settings.kind)
+    found = [setting_values(sql, dialect, table, columns) for table in settings_tables_in(settings, sql)]
+    for value, name in name_columns(columns).items():
+        found.append(SettingValues({columns.index(value)}, {columns.index(name)}))
+    return found + extracted_keys(sql, dialect, columns)
+
+
+def _included_columns(settings: Settings, sql: str) -> set[str]:
+    """Return the columns of the statement's tables that the operator has made readable, although they look secret."""
+    names = (entry.lower().split(".") for entry in settings.include)
+    return {name[-1] for name in names if len(name) > 2 and name[-2] in sql.lower()}
+
+
+def _names(found: Sequence[SettingValues], position: int, columns: Sequence[_Column]) -> list[list[str]]:
+    """Return the names that each value of a column may have, or nothing if it holds no settings."""
+    own = [each for each in found if position in each.values]
+    asked = [name for each in own for name in each.asked]
+    named = [columns[index] for each in own for index in each.names]
+    return [[*asked, *(each[row] or "" for each in named)] for row in range(len(columns[0]))] if own else []
+
+
+def _masked_column(values: _Column, names: Sequence[Sequence[str]], masker: Masker) -> _Column:
+    if names:
+        return tuple(_masked(value, set(each), masker) for value, each in zip(values, names, strict=True))
+    distinct = dict.fromkeys(filter(None, values))
+    if not masker.may_mask(distinct):
+        return values
+    masked = {value: _masked(value, (), masker) for value in distinct}
+    return tuple(value and masked[value] for value in values)
+
+
+def _masked(value: str | None, names: Collection[str], masker: Masker) -> str | None:
+    masked = value and masker.value(value, names)
+    if value and masked and masked not in (value, CREDENTIAL_MASK) and value.endswith(CUT):
+        return masked.removesuffix(CUT) + CUT
+    return masked

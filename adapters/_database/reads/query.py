@@ -9,13 +9,15 @@ from pydantic import BaseModel, Field
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.privacy.known_secrets import KnownSecrets
 from adapters._database.privacy.masks import with_pseudonyms
+from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.reads.denials import explain_denial
 from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
 from adapters._database.reads.results import Result, with_notes
-from adapters._database.rows.hidden_errors import without_setting_values
+from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.settings import Settings
 from adapters._database.statement.text import tokenize
 from remit import Call, Read, Rejected
@@ -47,11 +49,14 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
             return await reader.show(sql)
         if explain and explain.is_write:
             return await reader.explain_write(explain)
+        known = KnownSecrets(finder_of(database).known)
+        masker = finder_of(database).masker(known)
         async with database.reading() as session:
-            with without_setting_values(database.settings, sql):
+            await finder_of(database).learn(session, sql, known)
+            with without_secret_values(masker), without_setting_values(database.settings, sql):
                 result = await _read(reader, session, explain.statement if explain else sql, explain)
-        if database.settings.mask_credentials and not explain:
-            return await without_credentials(result, sql, database.settings)
+        if masker:
+            return await without_credentials(result, sql, database.settings, masker, is_plan=explain is not None)
         return result
     except Rejected as error:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)

@@ -5,6 +5,7 @@ It follows names through aliases and subqueries without resolving them, which is
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -12,10 +13,14 @@ from typing import Any, Final
 from sqlglot import exp, parse
 from sqlglot.errors import SqlglotError
 
+from adapters._database.privacy.secret_names import is_secret_key
 from adapters._database.privacy.settings_tables import SettingsTable
 from remit import Rejected
 
 _WITHOUT_TEXT: Final = (exp.Count, exp.Length, exp.Sum, exp.Avg, exp.Predicate, exp.Where, exp.Join, exp.Order)
+_EXTRACTIONS: Final = (exp.JSONExtract, exp.JSONExtractScalar, exp.JSONBExtract, exp.JSONBExtractScalar, exp.Bracket)
+_EXTRACTS: Final = re.compile(r"[-#]>|json|\[", re.I)
+_WORD: Final = re.compile(r"\w[\w-]*")
 
 
 @dataclass
@@ -46,6 +51,40 @@ def setting_values(sql: str, dialect: str, table: SettingsTable, columns: Sequen
             f"Select {table.name} too, or choose the rows with {table.name} = '...' or IN (...).",
         )
     return found
+
+
+def extracted_keys(sql: str, dialect: str, columns: Sequence[str]) -> list[SettingValues]:
+    """Find the columns that are taken from a document by a key that is named like a secret, as in `c ->> 'token'`."""
+    if not (_EXTRACTS.search(sql) and any(map(is_secret_key, _WORD.findall(sql)))):
+        return []
+    try:
+        query = parse(sql, dialect=dialect)[0]
+    except (SqlglotError, RecursionError):
+        return []
+    if not isinstance(query, exp.Query):
+        return []
+    aliases: dict[str, list[str]] = {}
+    for alias in reversed(list(query.find_all(exp.Alias))):  # inner queries first
+        aliases.setdefault(alias.alias.lower(), []).extend(_secret_keys(alias, aliases))
+    found = []
+    for item, positions in _outputs(query, len(columns)):
+        for position in positions:
+            keys = aliases.get(columns[position].lower()) if item.is_star else _secret_keys(item, aliases)
+            if keys:
+                found.append(SettingValues({position}, set(), keys))
+    return found
+
+
+def _secret_keys(item: Any, aliases: dict[str, list[str]]) -> list[str]:
+    keys: list[str] = []
+    for node in item.walk(prune=_returns_no_text):
+        if isinstance(node, exp.Column):
+            keys += aliases.get(node.name.lower(), ())
+        elif isinstance(node, _EXTRACTIONS):
+            steps = (part for path in (node.expression, *node.expressions) if path for part in path.walk())
+            names = (step.name for step in steps if isinstance(step, exp.JSONPathKey | exp.Literal))
+            keys += [word for name in names for word in _WORD.findall(name) if is_secret_key(word)]
+    return keys
 
 
 def _traced(query: Any, table: SettingsTable, columns: Sequence[str]) -> SettingValues:

@@ -13,7 +13,7 @@ from adapters._database.connection.client import Database
 from adapters._database.rows.catalog import Catalog, ForeignKey, Table
 from adapters._database.rows.changes import Overlay, Row, RowChange, by_table, known
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.display import row_name, shown
+from adapters._database.rows.display import row_name, shown_safely
 from adapters._database.rows.source import RowSource
 from remit import Rejected
 
@@ -34,6 +34,8 @@ def _plain(name: str) -> str:
 def label_columns(table: Table) -> tuple[str, ...]:
     """Return the columns that name a row, best first."""
     readable = [name for name in table.visible if name not in table.key and not table.columns[name].is_unreviewed]
+    if settings := tuple(dict.fromkeys(name for name in table.name_columns.values() if name in readable)):
+        return settings
     by_plain_name = {_plain(name): name for name in readable}
     names = [by_plain_name[each] for each in _NAMES if each in by_plain_name]
     own = re.compile(rf"({re.escape(_plain(table.name).removesuffix('s'))}s?|company)(name|title)")
@@ -91,7 +93,7 @@ class Labels:
 
     def _label(self, table: Table, row: Row) -> str:
         names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
-        texts = [str(shown(self.dialect, table, name, row[name], _CHARS_MAX)) for name in names]
+        texts = [str(shown_safely(self.dialect, table, name, row[name], _CHARS_MAX)) for name in names]
         separator = " " if [_plain(name) for name in names] == ["firstname", "lastname"] else ", "
         return separator.join(filter(None, texts))
 

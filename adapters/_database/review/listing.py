@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -14,6 +14,7 @@ from adapters._database.review.patterns import Patterns
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange, pick
 from adapters._database.rows.display import ACTIONS
+from adapters._database.rows.masking import without_secrets
 from adapters._database.statement.clauses import Action
 from remit import Change, ChangeList
 
@@ -41,9 +42,13 @@ class Part:
     unknown: Change | None = None
 
 
-def list_changes(parts: Sequence[Part], labels: Labels, *, is_proposal: bool) -> ChangeList:
-    """Return the changes of these statements, in their order."""
-    findings = [finding for each in _patterns(parts, labels) for finding in summary.findings(each, labels)]
+def list_changes(
+    parts: Sequence[Part], labels: Labels, *, is_proposal: bool, proposed: Collection[str] = ()
+) -> ChangeList:
+    """Return the changes of these statements in their order, without the secrets that are not among `proposed`."""
+    patterns = _patterns(parts, labels)
+    parts = _without_secrets(parts, patterns, labels, proposed)
+    findings = [finding for each in patterns for finding in summary.findings(each, labels)]
     findings.sort(key=lambda finding: not finding.exceptions)
     exceptions = {id(change): change for finding in findings for change in finding.exceptions}
     entries = Entries(labels, is_proposal=is_proposal, alters_nothing=all(map(_alters_nothing, parts)))
@@ -59,6 +64,22 @@ def list_changes(parts: Sequence[Part], labels: Labels, *, is_proposal: bool) ->
         summary=_sentences(findings),
         all_changes=tuple(map(entries.for_download, every)) if is_listed else (),
     )
+
+
+def _without_secrets(
+    parts: Sequence[Part], patterns: Sequence[Patterns], labels: Labels, proposed: Collection[str]
+) -> list[Part]:
+    """Mask the rows and the patterns' examples. Each row gets one copy, because exceptions are found by identity."""
+    copies: dict[int, tuple[RowChange, RowChange]] = {}
+
+    def masked(change: RowChange) -> RowChange:
+        if id(change) not in copies:
+            copies[id(change)] = (change, without_secrets(labels.dialect, change, proposed))
+        return copies[id(change)][1]
+
+    for each in patterns:
+        each.replace_examples(masked)
+    return [replace(part, changes=list(map(masked, part.changes))) for part in parts]
 
 
 def _alters_nothing(part: Part) -> bool:

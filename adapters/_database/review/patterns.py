@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -143,6 +143,12 @@ class Patterns:
         groups = [group for column in self.assigned.values() for group in column.groups().values()]
         groups += [group for each in self.odd_values().values() for group in each]
         return list({id(change): change for group in groups for change in group.examples}.values())
+
+    def replace_examples(self, shown_as: Callable[[RowChange], RowChange]) -> None:
+        """Replace the rows that it has kept, once all are added."""
+        groups = [self.all, *(group for column in self.assigned.values() for group in column.groups().values())]
+        for group in (*groups, *(group for each in self.values.values() for group in each.values())):
+            group.examples = list(map(shown_as, group.examples))
 
     def is_rare(self, group: Group) -> bool:
         """Whether a group is an exception among the rows."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -11,8 +12,8 @@ from adapters._database.review.labels import Labels
 from adapters._database.review.patterns import Group, Patterns
 from adapters._database.review.rules import UNCHANGED, Rule, quoted_value
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import Row, RowChange
-from adapters._database.rows.display import joined, shown
+from adapters._database.rows.changes import Masked, Row, RowChange
+from adapters._database.rows.display import joined, shown, shown_safely
 from adapters._database.statement.clauses import Action
 
 SUMMED_ROWS_MIN: Final = 4
@@ -62,12 +63,22 @@ def _assignments(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
 
 
 def _describe(rule: Rule | None, name: str, group: Group, labels: Labels) -> str:
-    if rule is None:
+    if rule is None or _may_quote_secret(rule, name, group, labels):
         return "gets other values"
     if group.is_rounded:
         return f"{rule} before rounding"
     change = group.examples[0]
     return f"becomes {_value(change.table, name, change.row, labels)}" if rule.kind == "value" else str(rule)
+
+
+def _may_quote_secret(rule: Rule, name: str, group: Group, labels: Labels) -> bool:
+    """Rules come from the real values. One that also holds for the masked values tells nothing about a secret."""
+    for change in group.examples if rule.kind not in ("same", "value") else ():
+        values = [_stored(change)[name], change.row[name]]
+        old, new = (shown(labels.dialect, change.table, name, each, sys.maxsize) for each in values)
+        if any(isinstance(each, Masked) for each in values) and not rule.holds(old, new):
+            return True
+    return False
 
 
 def _odd_values(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
@@ -88,7 +99,7 @@ def _stored(change: RowChange) -> Row:
 
 
 def _value(table: Table, name: str, row: Row, labels: Labels) -> str:
-    text = quoted_value(shown(labels.dialect, table, name, row[name], _VALUE_CHARS_MAX))
+    text = quoted_value(shown_safely(labels.dialect, table, name, row[name], _VALUE_CHARS_MAX))
     label = labels.of_value(table, name, row)
     return f"{text} ({label})" if label else text
 

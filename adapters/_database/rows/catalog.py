@@ -13,6 +13,7 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
 from adapters._database.parts import Part
 from adapters._database.privacy.credentials import Masker
+from adapters._database.privacy.known_secrets import KnownSecrets
 from adapters._database.privacy.secret_names import can_hold_text, is_unreviewed_secret
 from adapters._database.privacy.settings_tables import name_columns
 from adapters._database.settings import Settings, quoted
@@ -197,7 +198,7 @@ class Table:
         heirs: The quoted names of those tables.
         replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
         has_silent_cascades: A change that a foreign key makes to it fires no triggers.
-        masker: Masks the credentials in its rows for agents, if that is turned on.
+        masker: Masks the credentials in its rows, if that is turned on.
     """
 
     schema: str
@@ -280,7 +281,7 @@ class Table:
         }
 
 
-def _with_privacy(table: Table, settings: Settings) -> Table:
+def _with_privacy(table: Table, settings: Settings, known: KnownSecrets) -> Table:
     """Return the table with its masker, and with `is_masked` and `is_unreviewed` set in its columns."""
     types = {name: column.base for name, column in table.columns.items()}
     columns = {}
@@ -290,7 +291,7 @@ def _with_privacy(table: Table, settings: Settings) -> Table:
         can_be_secret = not column.is_hidden and (column.is_text or is_document)
         is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
         columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
-    masker = Masker(settings.unmasked_names) if settings.mask_credentials else None
+    masker = Masker(settings.unmasked_names, known) if settings.mask_credentials else None
     return replace(table, columns=columns, masker=masker)
 
 
@@ -299,12 +300,14 @@ class Catalog(Part):
 
     Attributes:
         writer: The name of the writer's role, if the database has roles.
+        secrets: The values that its tables' maskers recognize.
     """
 
     module = "catalog"
 
     def __init__(self, writer: str = "") -> None:
         self.writer = writer
+        self.secrets = KnownSecrets()
         self._tables: dict[Name, Table] = {}
 
     @classmethod
@@ -319,7 +322,7 @@ class Catalog(Part):
     async def table(self, session: Session, name: Name) -> Table:
         """Return a table by its exact schema and name. Raises Rejected if it does not exist."""
         if name not in self._tables:
-            self._tables[name] = _with_privacy(await self._load(session, name), session.settings)
+            self._tables[name] = _with_privacy(await self._load(session, name), session.settings, self.secrets)
         return self._tables[name]
 
     @abstractmethod

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
@@ -32,6 +33,14 @@ def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: in
     return shortened(text, chars_max)
 
 
+def shown_safely(dialect: Dialect, table: Table, name: str, value: Value, chars_max: int) -> Any:
+    """Like `shown`, for a value that may still have its secrets."""
+    text = shown(dialect, table, name, value, sys.maxsize)
+    if table.masker and isinstance(value, str) and isinstance(text, str):
+        text = table.masker.value(text)
+    return shortened(text, chars_max)
+
+
 def shortened(value: object, chars_max: int) -> Any:
     """Cut a long text, and say how long it is."""
     if not isinstance(value, str) or len(value) <= chars_max:
@@ -44,7 +53,7 @@ def shown_values(
 ) -> str:
     """Return text such as `actor_id 1, film_id 23`."""
     pairs = zip(columns, values, strict=True)
-    return ", ".join(f"{name} {shown(dialect, table, name, value, chars_max)}" for name, value in pairs)
+    return ", ".join(f"{name} {shown_safely(dialect, table, name, value, chars_max)}" for name, value in pairs)
 
 
 def row_key(dialect: Dialect, table: Table, row: Row) -> str:
@@ -62,7 +71,7 @@ def row_name(dialect: Dialect, table: Table, row: Row, chars_max: int = _NAME_CH
     if any(isinstance(value, Unknown) and not isinstance(value, Masked) for value in values):
         return f"{table.label} (new)"
     if len(key) == 1:
-        return f"{table.label} {shown(dialect, table, key[0], values[0], chars_max)}"
+        return f"{table.label} {shown_safely(dialect, table, key[0], values[0], chars_max)}"
     return f"{table.label} ({shown_values(dialect, table, key, values, chars_max)})"
 
 

@@ -6,12 +6,17 @@ import re
 from abc import abstractmethod
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from typing import Final
 
 from adapters._database.parts import Part
+from adapters._database.privacy.credentials import Masker
 from adapters._database.privacy.settings_tables import settings_tables_in
 from adapters._database.rows.catalog import Table
 from adapters._database.settings import Settings
 from remit import Rejected
+
+_QUOTING_VALUES: Final = ("invalid_value", "refused_by_trigger")
 
 
 class HiddenErrors(Part):
@@ -39,12 +44,27 @@ def without_quotations(text: str) -> str:
 @contextmanager
 def without_hidden_values(tables: Collection[Table], kind: str) -> Iterator[None]:
     """Withhold the parts of a message that can quote a value, if one of these tables may hold a secret."""
+    with without_secret_values(next((table.masker for table in tables), None)):
+        try:
+            yield
+        except Rejected as error:
+            if not any(table.hidden or table.name_columns for table in tables) or error.__cause__ is None:
+                raise
+            raise Rejected(error.code, HiddenErrors.of(kind)().cleaned(error, tables)) from None
+
+
+@contextmanager
+def without_secret_values(masker: Masker | None) -> Iterator[None]:
+    """Mask the secrets that a message quotes. Most messages have only names, whose form must not be judged."""
     try:
         yield
     except Rejected as error:
-        if not any(table.hidden or table.name_columns for table in tables) or error.__cause__ is None:
+        if masker is None:
             raise
-        raise Rejected(error.code, HiddenErrors.of(kind)().cleaned(error, tables)) from None
+        message = replace(masker, judges_form=error.code in _QUOTING_VALUES).value(error.message)
+        if message == error.message:
+            raise
+        raise Rejected(error.code, message) from error.__cause__
 
 
 @contextmanager

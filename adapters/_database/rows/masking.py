@@ -1,34 +1,65 @@
-"""Masks the credentials in changed rows that go back to an agent, and refuses a write that would store the mask."""
+"""Masks the secrets in changed rows that go to a page or an agent, and refuses a write that would store the mask."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Final
 
+from adapters._database.privacy.credentials import Span, extracted, with_masks
 from adapters._database.rows.changes import Masked, Row, RowChange
 from adapters._database.rows.dialect import Dialect
 from remit import CREDENTIAL_MASK, Rejected
 
+_CHANGED: Final = " (changed)"
+_REMEMBERED_ROWS_MAX: Final = 200
+_PART_CHARS_MIN: Final = 8
 _MASK_WRITTEN: Final = (
     f"The write contains {CREDENTIAL_MASK}, which would replace the real value. Change only the other parts, with "
     "replace() or a JSON function, or ask the user for the value."
 )
 
 
-def for_agent(dialect: Dialect, change: RowChange) -> RowChange:
-    """Return a copy for display, or the change itself if it has no credential."""
-    old, new = (_masked_values(dialect, change, row or {}) for row in (change.before, change.after))
+def without_secrets(dialect: Dialect, change: RowChange, proposed: Collection[str] = ()) -> RowChange:
+    """Return a copy for display, or the change itself if it has no secret.
+
+    `proposed` has the strings in the agent's statements. A new secret among them is shown, because Remit did not read
+    it, and the approver must see what is written.
+    """
+    old: dict[str, Masked] = {}
+    new: dict[str, Masked] = {}
+    for name in _shown_columns(change):
+        before, after = (_text(dialect, change, row or {}, name) for row in (change.before, change.after))
+        old_spans = _spans(dialect, change, name, before)
+        new_spans = old_spans if after == before else _spans(dialect, change, name, after)
+        if old_spans:
+            old[name] = Masked(with_masks(before, old_spans, [CREDENTIAL_MASK] * len(old_spans)))
+        if not new_spans:
+            continue
+        if after == before:
+            new[name] = old[name]
+            continue
+        earlier = [extracted(before, span) for span in old_spans]
+        text = with_masks(
+            after, new_spans, _new_masks(earlier, [extracted(after, span) for span in new_spans], proposed)
+        )
+        if text != after:
+            new[name] = Masked(text + _CHANGED if name in old and text == old[name].description else text)
     if not (old or new):
         return change
-    for name in old.keys() & new.keys():
-        if not change.alters([name]):
-            new[name] = old[name]
-        elif old[name].description == new[name].description:
-            new[name] = Masked(f"{new[name].description} (changed)")
     return replace(
         change, before=change.before and {**change.before, **old}, after=change.after and {**change.after, **new}
     )
+
+
+def remember_secrets(dialect: Dialect, rows: Iterable[tuple[RowChange, Row | None]]) -> None:
+    """Make the secrets in these versions of rows known, for the rest of the preview or write."""
+    for change, row in islice(rows, _REMEMBERED_ROWS_MAX):
+        masker = change.table.masker
+        for name in _shown_columns(change):
+            if masker and (text := _text(dialect, change, row or {}, name)):
+                masker.known.add(masker.secrets(text, _setting_names(dialect, change, name)), shares=False)
 
 
 def refuse_mask(sql: str) -> None:
@@ -46,26 +77,48 @@ def refuse_computed_mask(dialect: Dialect, changes: Iterable[RowChange]) -> None
                 raise Rejected("masked_value", _MASK_WRITTEN)
 
 
-def _masked_values(dialect: Dialect, change: RowChange, row: Row) -> dict[str, Masked]:
+def _shown_columns(change: RowChange) -> list[str]:
+    """An update shows only its key and assigned columns. Labels mask the other values that they use."""
     table = change.table
-    found: dict[str, Masked] = {}
     if table.masker is None:
-        return found
-    for column in table.visible:
-        text = _text(dialect, change, row, column)
-        name = table.name_columns.get(column)
-        if not text or table.columns[column].is_unreviewed:
-            continue
-        if name is None:
-            masked = table.masker.value(text)
-        elif name in row:
-            names = [_text(dialect, change, side, name) for side in (change.before, change.after) if side]
-            masked = table.masker.value(text, names)
-        else:  # the sample of a large update has only the key and the assigned columns
-            masked = CREDENTIAL_MASK
-        if masked != text:
-            found[column] = Masked(masked)
-    return found
+        return []
+    names = (*table.key, *change.written) if change.action == "update" and table.visible_key else table.columns
+    columns = (table.columns[name] for name in names)
+    return [each.name for each in columns if (each.is_masked or not each.is_hidden) and not each.is_unreviewed]
+
+
+def _spans(dialect: Dialect, change: RowChange, column: str, text: str) -> list[Span]:
+    table = change.table
+    if not (text and table.masker):
+        return []
+    if column in table.name_columns and table.name_columns[column] not in change.row:
+        return [Span(0, len(text))]  # without the name, any value may be a secret
+    return table.masker.spans(text, _setting_names(dialect, change, column))
+
+
+def _setting_names(dialect: Dialect, change: RowChange, column: str) -> set[str]:
+    name = change.table.name_columns.get(column)
+    return {_text(dialect, change, row, name) for row in (change.before, change.after) if row and name}
+
+
+def _new_masks(old: Sequence[list[str]], new: Sequence[list[str]], proposed: Collection[str]) -> list[str | None]:
+    """Return what stands for each secret of a new value. None shows it."""
+    masks: list[str | None] = []
+    for index, secret in enumerate(new):
+        is_kept = secret == old[index] if len(old) == len(new) else secret in old
+        if secret not in old and all(_is_proposed(part, proposed) for part in secret):
+            masks.append(None)
+        else:
+            masks.append(CREDENTIAL_MASK if is_kept or not old else CREDENTIAL_MASK + _CHANGED)
+    return masks
+
+
+def _is_proposed(secret: str, proposed: Collection[str]) -> bool:
+    """A short secret can be part of a string by chance."""
+    if secret in proposed:
+        return True
+    part = secret if len(secret) >= _PART_CHARS_MIN else f'"{secret}"'
+    return any(part in string for string in proposed)
 
 
 def _text(dialect: Dialect, change: RowChange, row: Row, name: str) -> str:

@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
+from adapters._database.privacy.known_secrets import KnownSecrets
+from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.rows.catalog import Catalog, Column, Name, Table
 from adapters._database.rows.changes import Budget, Identifier, Overlay, Row, RowId, Unknown, known, pick
 from adapters._database.rows.dialect import Dialect, column_list
@@ -31,7 +33,9 @@ class Match(NamedTuple):
 
 async def open_catalog(database: Database) -> Catalog:
     """Return an empty catalog. Call it outside a transaction."""
-    return await Catalog.of(database.settings.kind).open(database)
+    catalog = await Catalog.of(database.settings.kind).open(database)
+    catalog.secrets = KnownSecrets(finder_of(database).known)
+    return catalog
 
 
 @dataclass

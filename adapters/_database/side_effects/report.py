@@ -9,7 +9,7 @@ from adapters._database.preview.prediction import counted
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.display import PARTS_MAX, joined, row_name, shown
-from adapters._database.rows.masking import for_agent
+from adapters._database.rows.masking import without_secrets
 from adapters._database.side_effects.model import TableEffect
 
 _ROWS_MAX: Final = 5
@@ -39,7 +39,7 @@ def summary(effects: Iterable[TableEffect]) -> str:
 
 def row_details(dialect: Dialect, change: RowChange) -> dict[str, Any]:
     """Return a row's name and action, with the old and new values of an update."""
-    change = for_agent(dialect, change)
+    change = without_secrets(dialect, change)
     table = change.table
     details: dict[str, Any] = {"row": row_name(dialect, table, change.row), "action": change.action}
     if change.before and change.after:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from adapters._database.rows.catalog import Table
-from adapters._database.undo.layouts import Layout
+from adapters._database.undo.layouts import WITHHELD, Layout
 
 
 @dataclass
@@ -116,7 +116,8 @@ class _Comparison:
         """Return in how many more of the sampled rows `other` has the value that `name` had than another one."""
         rows = self.old.sample.keys() & self.new.sample.keys()
         pairs = [(self.old.sample[row].get(name), self.new.sample[row].get(other)) for row in rows]
-        return sum(1 if before == now else -1 for before, now in pairs if before or now)
+        telling = (pair for pair in pairs if any(pair) and not (all(pair) and WITHHELD in pair))
+        return sum(1 if before == now else -1 for before, now in telling)
 
     def _holds(self, name: str, other: str) -> bool:
         return self._agreement(name, other) > 0
@@ -133,7 +134,9 @@ class _Comparison:
     def _is_blank(self, name: str) -> bool:
         """Whether it looks like a new column, with no value or one default in all sampled rows."""
         values = self._values(name)
-        return len(values) == 1 and (None in values or bool(self.table.columns[name].default))
+        return (
+            len(values) == 1 and WITHHELD not in values and (None in values or bool(self.table.columns[name].default))
+        )
 
 
 def _gaps(names: Iterable[str], kept: Collection[str]) -> defaultdict[str, list[str]]:

@@ -7,12 +7,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from adapters._database.privacy.credentials import Masker
+from adapters._database.privacy.settings_tables import name_columns
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.source import RowSource
 from adapters._database.undo.restorer import Restorer
 
 _SAMPLE_ROWS: Final = 16
 _DIGEST_CHARS: Final = 8
+WITHHELD: Final = "withheld"
+"""Stands in a sample for a value that may be secret. Any digest of it would let someone test guesses."""
 Sample = Mapping[str, Mapping[str, str]]
 """Short digests of a few rows' values, by the digest of the row's key and by column. Empty values are omitted."""
 
@@ -45,14 +49,26 @@ async def read_layout(source: RowSource, table: Table) -> Layout:
 
 async def read_sample(source: RowSource, table: Table) -> Sample:
     """Return the sample of a table's first rows, which locks none of them."""
-    if not table.key or "select" not in table.rights:
+    if not table.visible_key or "select" not in table.rights:
         return {}
     sample = {}
     for values in await Restorer.of(source.session.settings.kind)(source).value_prefixes(table, _SAMPLE_ROWS):
         row = dict(zip(table.columns, values, strict=True))
         key = _digest([row[name] for name in table.key])
-        sample[key] = {name: _digest(value) for name, value in row.items() if value}
+        sample[key] = {
+            name: WITHHELD if _may_be_secret(source, table, name, value) else _digest(value)
+            for name, value in row.items()
+            if value
+        }
     return sample
+
+
+def _may_be_secret(source: RowSource, table: Table, name: str, prefix: object) -> bool:
+    column = table.columns[name]
+    if column.is_hidden or column.is_unreviewed or name in name_columns(table.columns):
+        return True
+    text = Restorer.of(source.session.settings.kind).prefix_text(str(prefix))
+    return bool((table.masker or Masker()).spans(text))
 
 
 def _digest(value: object) -> str:

@@ -31,6 +31,11 @@ class Restorer(Part):
     def __init__(self, source: RowSource) -> None:
         self.source = source
 
+    @staticmethod
+    def prefix_text(prefix: str) -> str:
+        """Return the text that a result of `prefix` stands for. MySQL's HEX() of a number can have an odd length."""
+        return bytes.fromhex(prefix.zfill(len(prefix) + len(prefix) % 2)).decode(errors="replace")
+
     async def require_safe(self, cascade: Cascade) -> None:
         """Raise Rejected if the database could not check these changes afterwards, or not roll them back."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -12,11 +13,13 @@ from adapters._database.preview.forecast import timeout_s
 from adapters._database.preview.masked_values import page_salt
 from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
 from adapters._database.preview.undo_triggers import undo_triggers
+from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, list_changes
 from adapters._database.rows import display
-from adapters._database.rows.changes import CHANGED_SINCE, Overlay
+from adapters._database.rows.changes import CHANGED_SINCE, Overlay, RowChange, by_table
 from adapters._database.rows.hidden_errors import without_hidden_values
+from adapters._database.rows.masking import remember_secrets
 from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.side_effects import attribution, leftovers, report
 from adapters._database.side_effects.attribution import Attribution
@@ -49,6 +52,8 @@ async def preview(call: Call[Any, Database]) -> Preview:
     call.planned["undone"] = overlay
     call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
     changes = reversal.changes
+    _remember_secrets(source, changes)
+    await _learn_secrets(call.client, source, changes)
     labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
     parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
     listed = list_changes(parts, labels, is_proposal=False)
@@ -66,6 +71,19 @@ async def preview(call: Call[Any, Database]) -> Preview:
         ),
         is_provisional=reversal.is_provisional,
     )
+
+
+async def _learn_secrets(database: Database, source: RowSource, changes: Sequence[RowChange]) -> None:
+    """A restored value may be the copy of a secret in another row."""
+    if database.settings.mask_credentials:
+        async with database.reading() as session:
+            reads = "\n".join(f"TABLE {table.sql}" for table in by_table(changes))
+            await finder_of(database).learn(session, reads, source.catalog.secrets)
+
+
+def _remember_secrets(source: RowSource, changes: Sequence[RowChange]) -> None:
+    """The database no longer has the earlier secrets, but triggers may have copied them."""
+    remember_secrets(source.dialect, ((each, row) for each in changes for row in (each.before, each.after)))
 
 
 async def apply(call: Call[Any, Database]) -> Result:
@@ -91,6 +109,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         raise Rejected(CHANGED_SINCE, "Columns were renamed or dropped after the approval. Ask for the undo again.")
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
+    _remember_secrets(source, reversal.changes)
     source = replace(source, overlay=Overlay())
     tables = {change.table for change in reversal.changes}
     observer = await Observer.start(source, call.client, tables)

@@ -14,13 +14,13 @@ from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
 from adapters._database.preview.former_forecast import former_forecast
-from adapters._database.preview.masked_values import Unmasked, without_credentials
+from adapters._database.preview.masked_values import Unmasked
 from adapters._database.preview.prediction import Mode
 from adapters._database.preview.time_limit import explaining_timeout
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Overlay, RowChange
-from adapters._database.rows.masking import for_agent
+from adapters._database.rows.masking import without_secrets
 from adapters._database.side_effects import learned, report
 from adapters._database.side_effects.model import Counts, encode
 from adapters._database.side_effects.observer import Observer
@@ -97,12 +97,11 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
 
 
 async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
-    """Return the page's content for an agent, which is without credentials and the real values of masked columns."""
+    """Return the page's content for an agent, which is without the real values of masked columns."""
     found, earlier = await _forecast_after_earlier_calls(call)
     async with call.client.reading_markers() as session:
         found = await learned.with_findings(session, found)
-    effects = [without_credentials(found.dialect, effect) for effect in found.effects]
-    return await describe(call.client, replace(found, unmasked=Unmasked(effects)), earlier)
+    return await describe(call.client, replace(found, unmasked=Unmasked(found.effects)), earlier)
 
 
 def _lost_command_warning(lost: Record) -> str:
@@ -218,7 +217,7 @@ def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, 
         names = table.visible if change.before is None else (*table.visible_key, *change.written)
         if table in unlisted:  # such a statement may have changed the other values again
             names = table.visible_key
-        row = for_agent(found.dialect, change).row
+        row = without_secrets(found.dialect, change).row
         values = {
             name: display.shown(found.dialect, table, name, row[name], _OUTPUT_CHARS_MAX)
             for name in names

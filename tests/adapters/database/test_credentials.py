@@ -39,7 +39,7 @@ def desk(tmp_path):
         ('{"credentials": {"a": ["}"]}, "b": 1}', '{"credentials": "#", "b": 1}'),
         ('[{"name": "DB_PASSWORD", "value": "abc"}]', '[{"name": "DB_PASSWORD", "value": "#"}]'),
         (r'{"body": "{\"token\": \"abc\"}"}', r'{"body": "{\"token\": \"#\"}"}'),
-        (r'{"body": "{\"token\": \"ab', r'{"body": "{\"token\": \"#\""'),
+        (r'{"body": "{\"token\": \"ab', r'{"body": "{\"token\": \"#\"'),
         ('1, "secret_key_live": "cut of', '1, "secret_key_live": "#"'),
         ('"password"=>"abc", "a"=>"b"', '"password"=>"#", "a"=>"b"'),
         ('s:4:"pass";s:7:"éé";x";s:1:"a";', 's:4:"pass";s:7:"#";s:1:"a";'),
@@ -124,7 +124,7 @@ async def test_after_the_default_setup_changes_are_undone_exactly_and_tell_the_a
             assert MASK in str(preview)
             assert "no value changes" not in str(preview)
             waiting = await agent.propose("shop_sql", change(sql))
-            assert "HUSH" in await agent.page(waiting)
+            assert "HUSH" not in await agent.page(waiting)
             done = await agent.approve(waiting)
             assert dump(db) != before
             assert MASK not in str(dump(db))
@@ -153,6 +153,7 @@ async def test_rows_that_triggers_change_and_samples_of_large_changes_are_masked
     lite.sql(f"{numbers(20_001)} INSERT INTO options SELECT i + 9, i || '_token', 'HUSH' FROM n")
     large = await writer.propose(("UPDATE options SET option_value = option_value || 'x' WHERE id > 9", 20_001))
     preview = await SQL_WRITE.dry_run(replace(large.call, planned={}))
+    assert preview.changes.changes[0].name == "options 10 (1_token)"
     assert sum(each.count for each in preview.changes.changes) == 20_001
     for told in (result.output, [preview.changes.summary, *((c.before, c.after) for c in preview.changes.changes)]):
         assert MASK in str(told)

@@ -1,0 +1,191 @@
+"""A secret is masked by its value wherever a read or a page would have it, and never reaches the home."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from adapters._database.markers import Marker
+from adapters._database.privacy import secret_sources
+from adapters._database.privacy.known_secrets import KnownSecrets
+from adapters._database.undo.layouts import WITHHELD
+from adapters._database.write.tool import SQL_WRITE
+from remit import CREDENTIAL_MASK as MASK
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.test_reads import query, refusal
+from tests.adapters.database.wrapping import change, wrapped
+from tests.adapters.database.writing import Writer, dump, hiding, numbers
+from tests.connectors import connected, connector_home
+
+SITE = """
+CREATE TABLE site_settings (id integer PRIMARY KEY, name varchar(50), value text);
+CREATE TABLE s (id integer PRIMARY KEY, path varchar(50), value text);
+CREATE TABLE integration (id integer PRIMARY KEY, title text, config json, hook text);
+CREATE TABLE log (id integer PRIMARY KEY, line text);
+CREATE VIEW v AS SELECT name AS setting, value AS shown FROM site_settings;
+CREATE VIEW w AS SELECT value AS shown FROM s;
+INSERT INTO site_settings VALUES (1, 'smtp_password', 'HUSH-setting-1'), (2, 'title', 'My admin site'),
+  (3, 'ftp_password', 'admin');
+INSERT INTO s VALUES (3, 'smtp_password', 'HUSH'), (4, 'motto', 'Hello');
+INSERT INTO integration VALUES (1, 'Pay', '{"mode": "live", "api_key": "HUSH, doc-2"}', NULL);
+INSERT INTO log VALUES (1, 'admin');
+"""
+MASKING = {"mask_credentials": True, "settings_tables": ("site_settings.value=name",)}
+
+
+def member(db, key):
+    if db.is_postgresql:
+        return f"config ->> '{key}'"
+    return f"json_unquote(json_extract(config, '$.{key}'))" if db.is_mysql else f"config ->> '$.{key}'"
+
+
+@pytest.mark.parametrize("others", [0, 200])
+def test_a_known_secret_is_found_under_any_quoting_but_not_as_a_word_of_a_sentence(others):
+    known = KnownSecrets()
+    known.add(['k3y"with\\quote', "line1\nline2", "admin", *(f"other-{n}-secret" for n in range(others))])
+    for text in ('(1,"k3y""with\\\\quote")', 'x=K3Y"WITH\\QUOTE', json.dumps("line1\nline2"), "{a,admin}"):
+        assert known.spans(text), text
+    for text in ("the admin left", "administrator", "admin@example.com", "k3y"):
+        assert not known.spans(text), text
+
+
+@on_all_databases
+async def test_expressions_views_rows_and_statistics_return_no_known_secret(db):
+    db.sql(SITE)
+    client = db.connect(**MASKING)
+    reads = {
+        f"SELECT {member(db, 'api_key')}, {member(db, 'mode')} FROM integration": [[MASK, "live"]],
+        "SELECT * FROM v ORDER BY 1": [["ftp_password", MASK], ["smtp_password", MASK], ["title", "My admin site"]],
+        "SELECT upper(shown) FROM v WHERE setting = 'smtp_password'": [[MASK]],
+        "SELECT value FROM s ORDER BY id": [[MASK], ["Hello"]],
+        "SELECT * FROM w WHERE shown <> 'Hello'": [[MASK]],
+        "SELECT line FROM log": [["admin"]],
+    }
+    for sql, rows in reads.items():
+        assert (await query(db.connect(**MASKING), sql))["rows"] == rows, sql
+        assert (await query(client, sql))["rows"] == rows, sql
+    if db.is_postgresql:
+        body = "SELECT config ->> 'api_key' FROM integration"
+        db.sql(f"CREATE FUNCTION key_of() RETURNS text LANGUAGE sql AS $$ {body} $$; ANALYZE site_settings, s")
+        for sql in (
+            "SELECT i FROM integration i",
+            "SELECT array_agg(integration) FROM integration",
+            "SELECT b FROM integration, json_each_text(config) AS e (a, b)",
+            "SELECT key_of()",
+            "SELECT histogram_bounds FROM pg_stats WHERE tablename = 'site_settings' AND attname = 'value'",
+            "SELECT histogram_bounds FROM pg_stats WHERE schemaname = current_schema",
+        ):
+            told = str((await query(db.connect(**MASKING), sql))["rows"])
+            assert MASK in told, sql
+            assert "HUSH" not in told, sql
+        error = await refusal(client, "SELECT (config ->> 'api_key')::integer FROM integration")
+        assert MASK in error.message
+        assert "HUSH" not in error.message
+
+
+@on_all_databases
+async def test_a_secret_that_is_written_later_is_masked_at_once_and_so_are_its_copies(db):
+    db.sql(SITE)
+    client = db.connect(**MASKING)
+    await query(client, "SELECT * FROM log")
+    db.sql("""
+        UPDATE site_settings SET value = 'HUSH-later-3' WHERE id = 1;
+        UPDATE log SET line = 'from HUSH-setting-1 to HUSH-later-3';
+        UPDATE integration SET hook = 'postgres://app:HUSH-url-4@db.example.com/app'
+    """)
+    assert (await query(client, "SELECT * FROM log"))["rows"] == [["1", f"from {MASK} to {MASK}"]]
+    assert (await query(client, "SELECT hook FROM integration"))["rows"] == [
+        [f"postgres://app:{MASK}@db.example.com/app"]
+    ]
+    assert (await query(client, "SELECT substr(hook, 16, 10) FROM integration"))["rows"] == [[MASK]]
+
+
+@on_all_databases
+async def test_beyond_the_rows_that_are_searched_the_extracted_key_decides(db, monkeypatch):
+    monkeypatch.setattr(secret_sources, "DOCUMENT_ROWS_MAX", 0)
+    db.sql(SITE)
+    inner = f"SELECT {member(db, 'api_key')} AS k, {member(db, 'mode')} AS m FROM integration"
+    for sql in (inner, f"SELECT * FROM ({inner}) AS t", f"WITH t AS ({inner}) SELECT lower(k), m FROM t"):
+        assert (await query(db.connect(**MASKING), sql))["rows"] == [[MASK, "live"]], sql
+
+
+async def test_one_secret_is_found_among_many_similar_values(lite):
+    urls = "CASE i WHEN 50 THEN 'https://app:HUSH-9@example.com/' ELSE 'https://example.com/' END || i"
+    keys = """'{"' || CASE i WHEN 50 THEN 'pw' ELSE 'id' END || '": "1234' || i || '"}'"""
+    rows = (await query(lite.connect(mask_credentials=True), f"{numbers(99)} SELECT {urls}, {keys} FROM n"))["rows"]
+    assert [row for row in rows if MASK in str(row)] == [[f"https://app:{MASK}@example.com/50", f'{{"pw": "{MASK}"}}']]
+
+
+async def test_a_left_out_value_is_not_known_so_a_mask_confirms_no_guess(lite):
+    lite.sql(SITE)
+    client = lite.connect(**MASKING, **hiding(lite, "site_settings.value"))
+    assert (await query(client, "SELECT 'HUSH-setting-1' FROM site_settings LIMIT 1"))["rows"] == [["HUSH-setting-1"]]
+
+
+@on_all_databases
+async def test_pages_name_the_setting_and_show_only_the_secrets_that_the_agent_wrote(db):
+    writer = Writer(db, SITE, **MASKING)
+    proposed = await writer.propose("UPDATE s SET value = 'new' WHERE id = 3")
+    assert proposed.shown == [("change", "s 3 (smtp_password)", {"value": MASK}, {"value": "new"})]
+    db.sql("UPDATE s SET value = 'other' WHERE id = 3")
+    assert (await writer.refused(proposed.apply())).code == "current_value_changed"
+    done = await writer.run("UPDATE s SET value = 'new' WHERE id = 3")
+    assert (await done.propose_undo()).shown[0][2:] == ({"value": MASK}, {"value": f"{MASK} (changed)"})
+
+    def edited(old, new):
+        if db.is_postgresql:
+            return f"UPDATE integration SET config = replace(config::text, '{old}', '{new}')::json"
+        return f"UPDATE integration SET config = replace(config, '{old}', '{new}')"
+
+    for sql, sides in {
+        edited("live", "test"): ({"config.mode": "live"}, {"config.mode": "test"}),
+        edited("-2", "-3"): ({"config.api_key": MASK}, {"config.api_key": f"{MASK} (changed)"}),
+        f"UPDATE log SET line = (SELECT {member(db, 'api_key')} FROM integration)": ({"line": "admin"}, {"line": MASK}),
+    }.items():
+        proposed = await writer.propose(sql)
+        assert proposed.shown[0][2:] == sides, sql
+        assert "HUSH" not in str([proposed.preview, await SQL_WRITE.dry_run(replace(proposed.call, planned={}))])
+
+
+async def test_the_summary_of_many_rows_keeps_its_patterns_and_quotes_no_secret(lite):
+    config = """json_object('mode', 'live', 'token', 'HUSH-all-5', 'n', i)"""
+    rows = f"{numbers(9)} INSERT INTO integration SELECT i + 1, 'A', {config}, '' FROM n"
+    writer = Writer(lite, SITE + rows, **MASKING)
+    harmless = await writer.propose(("UPDATE integration SET config = json_set(config, '$.mode', 'x') WHERE id > 1", 9))
+    assert 'gets mode = "x" in 9 rows' in harmless.preview.changes.summary[0]
+    for value in ("json_set(config, '$.mode', config ->> 'token')", "config || (config ->> 'token')"):
+        proposed = await writer.propose((f"UPDATE integration SET config = {value} WHERE id > 1", 9))
+        assert "HUSH" not in str([proposed.preview, proposed.preview.changes.all_changes])
+
+
+@on_all_databases
+async def test_after_a_change_and_its_undo_the_old_secret_is_in_no_file_of_the_home(db, tmp_path):
+    db.sql(SITE)
+    home = tmp_path / "home"
+    desk = connector_home(home)
+    await wrapped(desk, db)
+    before = dump(db)
+
+    def files_with_secret():
+        return [path for path in home.rglob("*") if path.is_file() and b"HUSH" in path.read_bytes()]
+
+    async with connected(desk) as agent:
+        for sql in ("UPDATE s SET value = 'new' WHERE id = 3", "DELETE FROM integration"):
+            waiting = await agent.propose("shop_sql", change(sql))
+            assert MASK in await agent.page(waiting)
+            done = await agent.approve(waiting)
+            assert dump(db) != before
+            await agent.approve(await agent.propose_undo(done))
+            assert dump(db) == before
+        assert any(b"smtp_password" in path.read_bytes() for path in home.rglob("*") if path.is_file())
+        assert files_with_secret() == []
+    assert files_with_secret() == []
+
+
+async def test_the_sample_in_a_marker_has_no_digest_of_a_secret(lite):
+    writer = Writer(lite, SITE, **MASKING, **hiding(lite, "integration.title"))
+    done = await writer.run("DELETE FROM s WHERE id = 4", "UPDATE integration SET hook = 'none'")
+    async with writer.client.reading_markers() as session:
+        document = await Marker(session, done.call.key, done.call.saved).document()
+    rows = [row for _, _, layout in document["layouts"] for row in layout["sample"].values()]
+    assert [{name for name in row if row[name] == WITHHELD} for row in rows] == [{"value"}, {"title", "config"}]
