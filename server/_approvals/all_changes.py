@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import json
-import math
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final
+from typing import Any
 
-from execution.core._calls.all_changes import DecimalText, count_cut_values, unpack
+from execution.core._calls.all_changes import count_cut_values, unpack
 from execution.core._calls.changes import Change
 from execution.engine._group_preview import Preview
 from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
-from server._history.approval_export import _escape_csv_cell
-
-_NULL: Final = "NULL"
+from server._history.csv_cells import as_spreadsheet, text_cell, value_cell
 
 
 def signed_results(shown: RequestScreen) -> list[Mapping[str, Any]]:
@@ -73,23 +68,16 @@ def _plain(value: object) -> str:
 
 def as_csv(changes: Iterable[Change]) -> bytes:
     """Return one line for each field of each object, as UTF-8 with the byte order mark that Excel needs."""
-    text = io.StringIO()
-    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
-    writer.writerow(["action", "object", "field", "before", "after"])
+    rows = [["action", "object", "field", "before", "after"]]
     for change in changes:
-        sides = [_as_fields(change.before), _as_fields(change.after)]
-        for name in {**sides[0], **sides[1]} or [""]:
-            values = [_csv_value(side[name]) if name in side else "" for side in sides]
-            writer.writerow([*map(_escape_csv_cell, [change.action.value, change.name, name]), *values])
-    return text.getvalue().encode("utf-8-sig")
+        for name, before, after in list(csv_fields(change)) or [("", "", "")]:
+            rows.append([*map(text_cell, [change.action.value, change.name, name]), before, after])
+    return as_spreadsheet(rows)
 
 
-def _csv_value(value: object) -> object:
-    """Return a null, a number or a truth value as it is. Text that looks like one gets an apostrophe."""
-    if value is None:
-        return _NULL
-    text = _plain(value)
-    if isinstance(value, int | DecimalText) or (isinstance(value, float) and math.isfinite(value)):
-        return text
-    escaped = str(_escape_csv_cell(text))
-    return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped
+def csv_fields(change: Change) -> Iterator[tuple[str, str, str]]:
+    """Yield each field's name and the cells of its values. An empty cell means that the field is not on that side."""
+    before, after = _as_fields(change.before), _as_fields(change.after)
+    for name in {**before, **after}:
+        old, new = (value_cell(side[name]) if name in side else "" for side in (before, after))
+        yield name, old, new

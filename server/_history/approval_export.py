@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import json
-import re
-import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
@@ -18,7 +14,7 @@ from execution.store._approvals.log import decided_page
 from execution.store._commands import registry
 from execution.store._commands.attachments import readable_params
 from execution.store.connection import Connection
-from execution.text.invisible_chars import escape_invisible
+from server._history.csv_cells import as_spreadsheet, text_cell
 from server._permissions.viewer import ADMINISTRATOR, Viewer
 from server.agent_api.results import format_time
 from server.installation import Installation
@@ -35,7 +31,6 @@ _DECISIONS: Final = {
     ApprovalState.EXPIRED: "approval_expired",
     ApprovalState.VOID: "approval_voided",
 }
-_FORMULA_OR_NUMBER: Final = re.compile(r"[=+\-@']|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
 
 
 async def approval_rows(at: Installation, since_ms: int = 0, viewer: Viewer = ADMINISTRATOR) -> list[dict[str, Any]]:
@@ -94,19 +89,6 @@ def as_csv(rows: Iterable[Mapping[str, Any]]) -> bytes:
     """Return UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
     rows = list(rows)
     columns = (*COLUMNS, "person") if rows and "person" in rows[0] else COLUMNS
-    text = io.StringIO()
-    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
-    writer.writerow(columns)
-    writer.writerows([_escape_csv_cell(row[name]) for name in columns] for row in rows)
-    return text.getvalue().encode("utf-8-sig")
-
-
-def _escape_csv_cell(value: object) -> object:
-    """Put an apostrophe before text that a spreadsheet would evaluate or convert.
-
-    A spreadsheet that splits at semicolons ignores the quotes, so a formula after one, or on a new line, counts too.
-    """
-    if not isinstance(value, str):
-        return value
-    text = re.sub(r'([;\n][ "]*)(?=[=+\-@])', r"\1'", escape_invisible(value, keep="\n"))
-    return f"'{text}" if _FORMULA_OR_NUMBER.match(unicodedata.normalize("NFKC", text).strip()) else text
+    values = ([row[name] for name in columns] for row in rows)
+    cells = ([text_cell(each) if isinstance(each, str) else each for each in row] for row in values)
+    return as_spreadsheet([columns, *cells])

@@ -183,7 +183,7 @@ async def _describe(at: Installation, write: Write, wanted: str, viewer: Viewer)
     approval = view.approval if view.approval.given or plan is None else plan.approval
     if plan and not viewer.sees(await at.store.read(partial(registry.find, command_id=plan.command_id))):
         plan = None
-    person, person_role = await _person_behind(at, saga.root)
+    person, person_role = await person_behind(at, saga.root)
     return FoundChange(
         root=saga.root,
         view=view,
@@ -227,7 +227,7 @@ def _summarize(found: ChangedObject) -> ObjectSummary:
     return ObjectSummary(action=PAST[change.action], name=name, lines=tuple(shown))
 
 
-async def _person_behind(at: Installation, root: Command) -> tuple[str, str]:
+async def person_behind(at: Installation, root: Command) -> tuple[str, str]:
     """Return the operator who asked for the command, or else whose agent it is, or else who gave the agent access."""
     if requester := requester_of(root):
         return PERSON + requester, "asked for by"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -37,6 +37,28 @@ async def recent_reads(
     wanted = ReadFilter(tenant=at.tenant, principal=principal, place=place, text=text)
     found = await _matching(at, wanted, limit, partial(_kept_summary, at), viewer)
     return await at.store.read(lambda conn: _reads_json(at, [_with_result(conn, read) for read in found], conn))
+
+
+async def reads_between(
+    at: Installation, since_ms: int, until_ms: int, viewer: Viewer
+) -> AsyncIterator[tuple[_reads.ReadRecord, dict[str, Any], str]]:
+    """Yield each read of the period that the viewer may see, newest first, with its description and its person."""
+    wanted = ReadFilter(tenant=at.tenant, period_ms=range(since_ms, until_ms))
+
+    def describe(page: Sequence[_reads.ReadRecord], conn: Connection) -> list[tuple[dict[str, Any], str]]:
+        person_of = _person_lookup(at, conn)
+        return [
+            (_read_json(at, _with_result(conn, read)), person_of(read.principal, read.decision_id)) for read in page
+        ]
+
+    last = None
+    while page := await at.store.read(
+        partial(read_records.page_of_reads, wanted=wanted, after=last, limit=_PAGE_READS)
+    ):
+        for read, (described, person) in zip(page, await at.store.read(partial(describe, page)), strict=True):
+            if viewer.sees_read(read, person):
+                yield read, described, person
+        last = page[-1]
 
 
 async def erasable_read_ids(at: Installation, text: str, *, agent: str | None, place: str | None) -> list[str]:

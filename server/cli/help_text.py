@@ -63,6 +63,7 @@ acts --limit 20
 approvals --since 90d --csv
 history customer 41
 history Deployment shop/web
+history customer 42 --since 30d --csv
 reads
 reads --search customer
 reads --search ann@example.com --erase

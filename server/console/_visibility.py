@@ -22,6 +22,7 @@ from server.exits import CommandFailed
 
 _FOR_EVERYONE: Final = (
     *("/", "/queue", "/history", "/commands", "/objects", "/articles", "/acts", "/approvals.csv", "/approvals.json"),
+    "/history.csv",
     *("/people", "/passkeys", "/passkeys/only", "/passkeys/link", "/connect", "/connect/{decision_id}"),
     *("/commands/{command_id}", "/commands/{command_id}/changes", "/commands/{command_id}/changes.csv"),
     *("/approvals/{command_id}", "/previews/{command_id}", "/pictures/{command_id}", "/withdrawals/{command_id}"),

@@ -33,6 +33,7 @@ from server.console._approvals.all_changes import all_changes_csv, all_changes_p
 from server.console._approvals.own_proposals import confirm_agent, withdraw_proposal
 from server.console._approvals.pending import load_attention
 from server.console._approvals.preview import preview_page, serve_picture
+from server.console._audit_export import history_csv
 from server.console._inbox import inbox_page
 from server.console._rules import RuleForms
 from server.console._sign_in import enrollment
@@ -130,6 +131,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),
         Route("/commands/{command_id}/changes", door.guard_page(all_changes_page), methods=["GET"]),
         Route("/commands/{command_id}/changes.csv", door.guard_page(all_changes_csv), methods=["GET"]),
+        Route("/history.csv", door.guard_page(history_csv), methods=["GET"]),
         Route("/approvals.csv", door.guard_page(export.approvals_csv), methods=["GET"]),
         Route("/approvals.json", door.guard_page(export.approvals_json), methods=["GET"]),
         Route("/access", door.guard_page(access.show), methods=["GET"]),

@@ -24,6 +24,7 @@ class ReadFilter:
     principal: str | None = None
     place: str | None = None
     text: str = ""
+    period_ms: range | None = None
 
 
 def page_of_reads(conn: Connection, wanted: ReadFilter, after: ReadRecord | None, limit: int) -> list[ReadRecord]:
@@ -34,6 +35,8 @@ def page_of_reads(conn: Connection, wanted: ReadFilter, after: ReadRecord | None
     for column, value in ((_R.principal, wanted.principal), (_R.place, wanted.place)):
         if value is not None:
             page = page.where(column == value)
+    if wanted.period_ms is not None:
+        page = page.where(_R.created_at_ms >= wanted.period_ms.start, _R.created_at_ms < wanted.period_ms.stop)
     if after is not None:
         older = or_(_R.created_at_ms < after.created_at_ms, _R.command_id < after.command_id)
         page = page.where(_R.created_at_ms <= after.created_at_ms, older)
@@ -52,17 +55,18 @@ def matches(read: ReadRecord, arguments: object, text: str) -> bool:
     wanted = _folded(text)
     if not wanted or wanted in (read.command_id, read.operation.casefold()):
         return True
-    return any(wanted in _folded(each) for each in _values(arguments))
+    return any(wanted in _folded(each) for each in argument_values(arguments))
 
 
 def _folded(text: str) -> str:
     return " ".join(text.casefold().split())
 
 
-def _values(value: object) -> Iterator[str]:
+def argument_values(value: object) -> Iterator[str]:
+    """Yield each value within a read's arguments, as text."""
     if isinstance(value, dict | list):
         for each in value.values() if isinstance(value, dict) else value:
-            yield from _values(each)
+            yield from argument_values(each)
     elif value is not None:
         yield value if isinstance(value, str) else json.dumps(value)
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -21,18 +24,33 @@ def register(app: typer.Typer) -> None:
 
 
 def search_history(
-    name: Annotated[list[str], typer.Argument(help="A table and key, a table, a kind and name, or a file's path.")],
+    name: Annotated[
+        list[str] | None, typer.Argument(help="A table and key, a table, a kind and name, or a file's path.")
+    ] = None,
     limit: Annotated[int, typer.Option("--limit", min=1, max=1_000, help="Maximum number of changes to list.")] = 20,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    csv: Annotated[bool, typer.Option("--csv", help="Print every read, proposal, approval and change as CSV.")] = False,
+    since: Annotated[str | None, typer.Option(help="With --csv: the first day (2030-01-01), or an age (30d).")] = None,
+    until: Annotated[str | None, typer.Option(help="With --csv: the last day, or a time or an age.")] = None,
+    person: Annotated[str | None, typer.Option(help="With --csv: only this person or agent.")] = None,
 ) -> None:
     """Find who changed a row, a file or another object.
 
-    Newest first, with the agent, the person behind it, the approver and the undo.
+    Newest first, with the agent, the person behind it, the approver and the undo. With --csv, the name is optional,
+    and reads, proposals, approvals and changes of rights are included. Days are in UTC.
     """
     from server._history.change_search import INCOMPLETE, SCOPE, search_changes
 
-    text = " ".join(name).strip()
+    text = " ".join(name or ()).strip()
+    filters = {"since": since, "until": until, "person": person}
+    if csv:
+        if as_json:
+            raise CommandFailed("usage", "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
+        _print_csv(home, text, filters)
+        return
+    if given := [option for option, value in filters.items() if value is not None]:
+        raise CommandFailed("usage", f"--{given[0]} needs --csv.", "Add --csv.", ExitCode.USAGE)
     if not text:
         raise CommandFailed("usage", "The name is empty.", "Give a name such as `customer 41`.", ExitCode.USAGE)
 
@@ -50,6 +68,21 @@ def search_history(
         Output(as_json).show(document, *map(text_line, lines))
 
     with_installation(home, run_search)
+
+
+def _print_csv(home: Path | None, name: str, filters: Mapping[str, str | None]) -> None:
+    from server._history.audit.export import audit_csv
+    from server._history.audit.query import AuditQuery
+
+    for option, value in filters.items():
+        if value is not None and not value.strip():
+            raise CommandFailed("usage", f"--{option} is empty.", "Give it a value, or leave it out.", ExitCode.USAGE)
+    texts = {option: (value or "").strip() for option, value in filters.items()}
+
+    async def run_export(at: Installation) -> None:
+        sys.stdout.buffer.write(await audit_csv(at, AuditQuery.parse(at.clock.now_ms(), name=name, **texts)))
+
+    with_installation(home, run_export)
 
 
 def _change_json(found: FoundChange) -> dict[str, Any]:

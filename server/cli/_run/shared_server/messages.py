@@ -37,6 +37,8 @@ def consequences(before: Config, after: Settings) -> Iterator[str]:
     yield f"This server is now shared at {url}. Later starts need only `remit up`."
     if not old.team.is_shared:
         yield "People can no longer approve their own agents' changes. To allow it, see `remit people self-approval`."
+    if (days := after.retention.read_arguments_days) != old.retention.read_arguments_days:
+        yield f"Reads and their arguments are now kept for {days} days: see [retention] in remit.toml."
     if old.gateway != after.gateway:
         yield (
             "Any earlier tokens stop working. `remit up` replaces the one that it renews; "

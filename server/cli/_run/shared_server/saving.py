@@ -20,6 +20,10 @@ Sections = dict[str, dict[str, Any]]
 
 SLACK_LIST: Final = "slack-alerts"
 SLACK_FILE: Final = f"secrets/{SLACK_LIST}.url"
+SHARED_READ_DAYS: Final = 400
+"""A yearly audit looks back a year, and starts some weeks after that year ends."""
+_NEW_HOME_READ_DAYS: Final = 30
+"""What a new home has. Any other value is someone's choice, or an older home's."""
 
 
 def save_options(config: Config, *, url: str | None, listen: str | None, slack: str | None, is_running: bool) -> None:
@@ -64,6 +68,8 @@ def _team_sections(settings: Settings, url: str | None, listen: str | None, *, i
     check_listen_address(host, 0 if is_held_by_router else port)
 
     sections: Sections = {"team": {"url": public_url, "host": host, "port": port}}
+    if not team.is_shared and settings.retention.read_arguments_days == _NEW_HOME_READ_DAYS:
+        sections["retention"] = {"read_arguments_days": SHARED_READ_DAYS}
     if not settings.token_endpoint.enabled and "port" not in settings.token_endpoint.model_fields_set:
         free_ports = set(init_home._free_ports(f"{settings.installation.id} issuer").values())
         sections["token_endpoint"] = {

@@ -1,0 +1,58 @@
+"""The changes of people and rights, and the operators' other actions, of an export."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+from execution.store._access.periods import acts_between, changes_between
+from execution.store.connection import Connection
+from server._access.signing import act_json
+from server._history.audit.entry import Entry
+from server._history.audit.query import AuditQuery
+from server._permissions.operators import known_operators
+from server.installation import Installation
+from server.jobs._access_watch import record_waiting_edits
+
+
+async def access_entries(at: Installation, query: AuditQuery) -> list[Entry]:
+    """Return what the person did, and what was done to their access."""
+    await record_waiting_edits(at)
+    return await at.store.read(lambda conn: [*_changes(conn, query), *_acts(at, conn, query)])
+
+
+def _changes(conn: Connection, query: AuditQuery) -> Iterator[Entry]:
+    for change in changes_between(conn, query.since_ms, query.until_ms):
+        if query.asks_about(change.by, change.subject):
+            yield Entry(
+                at_ms=change.at_ms,
+                event="access changed",
+                person=change.by,
+                subject=change.subject,
+                outcome=change.action,
+                details=change.details,
+                remark=change.reason,
+                record_id=change.change_id,
+            )
+
+
+def _acts(at: Installation, conn: Connection, query: AuditQuery) -> Iterator[Entry]:
+    signers = known_operators(at.config.settings)
+    for act in acts_between(conn, query.since_ms, query.until_ms):
+        what = json.loads(act.what)
+        if not query.asks_about(act.by, act.subject, str(what.get("name", ""))):
+            continue
+        signature = act_json(act, signers)["signature"]
+        is_valid = signature in ("holds", "not needed")
+        if what.get("watch") and is_valid and not act.refusal:  # an automatic renewal of a token
+            continue
+        yield Entry(
+            at_ms=act.at_ms,
+            event="operator action",
+            person=act.by,
+            subject=act.subject,
+            outcome=f"{act.verb} (refused: {act.refusal})" if act.refusal else act.verb,
+            details=json.dumps(what, ensure_ascii=False),
+            remark="" if is_valid else f"Its signature does not verify now: {signature}.",
+            record_id=act.act_id,
+        )

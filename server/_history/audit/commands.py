@@ -1,0 +1,204 @@
+"""The proposals, approvals and writes of an export."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final
+
+from execution.core._plans.groups import is_group, link_of, listed_calls, progress_of
+from execution.core._principals import PERSON
+from execution.core.command import SagaState
+from execution.core.events import EventType, FactType
+from execution.core.states import ApprovalState
+from execution.proposal import CommandView
+from execution.store._commands import journal, registry
+from execution.store._commands.registry import PageCursor
+from execution.store._objects import name_index
+from execution.store._objects.name_index import RootRow
+from execution.store.connection import Connection
+from execution.views._changed_objects import (
+    ChangedObject,
+    changed_objects,
+    indexed_names,
+    names_of,
+    names_to_look_up,
+)
+from server._history.audit.entry import Entry, Match, system_name
+from server._history.audit.query import AuditQuery
+from server._history.audit.values import value_entries
+from server._history.change_search import person_behind
+from server._history.lookup import find_status
+from server._permissions.viewer import Viewer
+from server.installation import Installation
+
+_PAGE_COMMANDS: Final = 500
+_INDEXED_MAX: Final = 1_000_000
+_DECISION_EVENTS: Final[dict[EventType, str]] = {
+    FactType.APPROVAL_SIGNED: "approved",
+    FactType.APPROVED: "approved",
+    FactType.REJECTED: "rejected",
+    FactType.APPROVAL_WITHDRAWN: "approval withdrawn",
+    FactType.APPROVAL_VOIDED: "approval withdrawn",
+}
+_UNLISTED: Final = "It has no list of objects, but its request names the table, kind or file."
+_COUNTED: Final = "It counted some objects of this kind without listing them."
+
+
+@dataclass(frozen=True, slots=True)
+class _Relevance:
+    """How a command concerns the object that was asked for, and which of its objects do."""
+
+    match: Match
+    objects: Sequence[ChangedObject] = ()
+    remark: str = ""
+
+
+@dataclass
+class CommandEntries:
+    """Collects the entries. `unsearched` counts the commands that wrote something which can no longer be named."""
+
+    at: Installation
+    query: AuditQuery
+    viewer: Viewer
+    entries: list[Entry] = field(default_factory=list)
+    unsearched: int = 0
+    _indexed: set[str] = field(default_factory=set)
+
+    async def collect(self) -> None:
+        """Read every command of the period, because the index of names omits the proposals that never ran."""
+        if self.query.name:
+            find = partial(name_index.find, tenant=self.at.tenant, name=self.query.name, before=name_index.NEWEST)
+            self._indexed = {each.command_id for each in await self.at.store.read(partial(find, limit=_INDEXED_MAX))}
+        async for row in self._roots():
+            saga = await self._load(row.command_id)
+            if not self.viewer.sees(saga.root):
+                continue
+            if relevance := await self._relevance(saga):
+                self.entries += filter(self._is_wanted, await self._entries_of(saga, row, relevance))
+            elif row.written_at_ms is not None and not await asyncio.to_thread(changed_objects, saga):
+                self.unsearched += 1
+
+    async def _roots(self) -> AsyncIterator[RootRow]:
+        after = PageCursor(created_at_ms=0, command_id="")
+        while rows := await self.at.store.read(
+            partial(name_index.roots_after, tenant=self.at.tenant, after=after, limit=_PAGE_COMMANDS)
+        ):
+            for row in rows:
+                if row.created_at_ms >= self.query.until_ms:
+                    return
+                if row.completed_at_ms is None or _last_event_ms(row) >= self.query.since_ms:
+                    yield row
+            after = PageCursor(created_at_ms=rows[-1].created_at_ms, command_id=rows[-1].command_id)
+
+    async def _load(self, command_id: str) -> SagaState:
+        return await self.at.store.read(lambda conn: registry.load_saga(conn, command_id))
+
+    def _is_wanted(self, entry: Entry) -> bool:
+        return self.query.covers(entry.at_ms) and self.query.asks_about(entry.person, entry.agent)
+
+    async def _relevance(self, saga: SagaState) -> _Relevance | None:
+        objects = await asyncio.to_thread(changed_objects, saga)
+        if not self.query.name:
+            return _Relevance(Match.CERTAIN, objects)
+        if is_group(saga.root):
+            return await self._relevance_of_plan(saga)
+        if objects:
+            return await asyncio.to_thread(_relevance_of_objects, objects, self.query.name)
+        if saga.root.command_id in self._indexed:
+            return _Relevance(Match.CERTAIN, remark="Its details are archived.")
+        return self._relevance_of_text(saga)
+
+    async def _relevance_of_plan(self, plan: SagaState) -> _Relevance | None:
+        calls = progress_of(plan).calls if plan.members else ()
+        found = [each for call in calls if (each := await self._relevance(await self._load(call)))]
+        if any(each.match is Match.CERTAIN for each in found):
+            return _Relevance(Match.CERTAIN)
+        if found:
+            return _Relevance(Match.POSSIBLE, remark=found[0].remark)
+        if len(calls) < len(listed_calls(plan.root)):
+            return _Relevance(Match.POSSIBLE, remark="Some calls of this plan have not run, and were not searched.")
+        return None
+
+    def _relevance_of_text(self, saga: SagaState) -> _Relevance | None:
+        text = " ".join([saga.root.object_id, saga.root.params, *saga.sealed.values()])
+        text = text.replace("\\n", " ").replace("\\t", " ").replace("\\", "")  # these are JSON documents
+        return _Relevance(Match.POSSIBLE, remark=_UNLISTED) if self.query.is_mentioned_in(text) else None
+
+    async def _entries_of(self, saga: SagaState, row: RootRow, relevance: _Relevance) -> list[Entry]:
+        root, link = saga.root, link_of(saga.root)
+        view = await find_status(self.at, root.command_id)
+        approval = view.approval
+        if link and not approval.given:
+            approval = (await find_status(self.at, link.group_id)).approval
+        person, _ = await person_behind(self.at, root)
+        proposed = Entry(
+            at_ms=root.created_at_ms,
+            event="proposed",
+            match=relevance.match,
+            person=person,
+            agent=root.principal,
+            system=system_name(root.object_kind, root.site),
+            outcome=_outcome(view),
+            details=view.short_title,
+            remark=relevance.remark,
+            record_id=root.command_id,
+        )
+        entries = [] if link else [proposed]
+        entries += await self.at.store.read(partial(_decisions, saga, proposed))
+        if row.written_at_ms is not None:
+            approvers = [f"rule {approval.rule}"] if approval.rule else approval.given
+            written = replace(proposed, at_ms=row.written_at_ms, event="changed")
+            written = replace(written, approved_by=", ".join(each.removeprefix(PERSON) for each in approvers))
+            if view.state != "SUCCESS":
+                remark = f"It sent a write and did not succeed, so the change may not have been made. {written.remark}"
+                written = replace(written, match=Match.POSSIBLE, remark=remark.strip())
+            entries += await asyncio.to_thread(lambda: list(value_entries(written, relevance.objects)) or [written])
+        return entries
+
+
+def _last_event_ms(row: RootRow) -> int:
+    return max(row.completed_at_ms or 0, row.written_at_ms or 0)
+
+
+def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relevance | None:
+    if matching := [each for each in objects if name in names_of(each.change)]:
+        return _Relevance(Match.CERTAIN, matching)
+    if indexed_names(objects).isdisjoint(names_to_look_up(name)):
+        return None
+    return _Relevance(Match.POSSIBLE, remark=_COUNTED)
+
+
+def _outcome(view: CommandView) -> str:
+    outcome = view.state if view.state == "SUCCESS" or not view.ending else f"{view.state}: {view.ending}"
+    return f"{outcome}, undone by {view.undone_by}" if view.undone_by else outcome
+
+
+def _decisions(saga: SagaState, proposed: Entry, conn: Connection) -> list[Entry]:
+    """Use the events, because a request keeps only its last state and time."""
+    gates = dict.fromkeys(approval.command_id for approval in saga.approvals)
+    events = [event for gate in gates for event in journal.events_of_types(conn, gate, tuple(_DECISION_EVENTS))]
+    if not events:
+        return list(_archived_decisions(saga, proposed))
+    entries = []
+    for event in events:
+        body = json.loads(event.body)
+        if "by" not in body or "plan_content_hash" in body:  # nobody's decision, or a copy of the plan's
+            continue
+        decision = replace(proposed, at_ms=event.at_ms, event=_DECISION_EVENTS[event.type], person=body["by"], agent="")
+        if "rule_id" in body:
+            decision = replace(decision, person=body["signed_by"], approved_by=body["by"])
+        entries.append(replace(decision, remark=f"{proposed.remark} {body.get('reason', '')}".strip()))
+    return entries
+
+
+def _archived_decisions(saga: SagaState, proposed: Entry) -> Iterator[Entry]:
+    remark = f"{proposed.remark} Its events are archived, so the time is approximate.".strip()
+    for approval in saga.approvals:
+        event = "rejected" if approval.state is ApprovalState.REJECTED else "approved"
+        at_ms = approval.decided_at_ms or approval.requested_at_ms
+        for name, _ in approval.given:
+            yield replace(proposed, at_ms=at_ms, event=event, person=name, agent="", remark=remark)

@@ -1,0 +1,45 @@
+"""Writes CSV in which a spreadsheet evaluates nothing, and NULL and numbers differ from text."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import math
+import re
+import unicodedata
+from collections.abc import Iterable
+from typing import Final
+
+from execution.core._calls.all_changes import DecimalText
+from execution.text.invisible_chars import escape_invisible
+
+_NULL: Final = "NULL"
+_FORMULA_OR_NUMBER: Final = re.compile(r"[=+\-@']|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
+
+
+def as_spreadsheet(rows: Iterable[Iterable[object]]) -> bytes:
+    """Return finished cells as UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
+    text = io.StringIO()
+    csv.writer(text, quoting=csv.QUOTE_ALL).writerows(rows)
+    return text.getvalue().encode("utf-8-sig")
+
+
+def text_cell(value: str) -> str:
+    """Put an apostrophe before text that a spreadsheet would evaluate or convert.
+
+    A spreadsheet that splits at semicolons ignores the quotes, so a formula after one, or on a new line, counts too.
+    """
+    text = re.sub(r'([;\n][ "]*)(?=[=+\-@])', r"\1'", escape_invisible(value, keep="\n"))
+    return f"'{text}" if _FORMULA_OR_NUMBER.match(unicodedata.normalize("NFKC", text).strip()) else text
+
+
+def value_cell(value: object) -> str:
+    """Return a null, a number or a truth value as it is. Text that looks like one gets an apostrophe."""
+    if value is None:
+        return _NULL
+    text = value if isinstance(value, str) else json.dumps(value)
+    if isinstance(value, int | DecimalText) or (isinstance(value, float) and math.isfinite(value)):
+        return text
+    escaped = text_cell(text)
+    return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped

@@ -1,0 +1,137 @@
+"""One CSV says who read, proposed, approved and changed what."""
+
+import csv
+import io
+
+import pytest
+
+from server._history.audit.query import AuditQuery
+from server.cli._run.shared_server.saving import save_options
+from server.configuration.loader import load_config
+from server.exits import CommandFailed
+from tests.connectors import call, connector_home
+from tests.ports import free_port
+from tests.server.people.conftest import URL, editing, rename
+
+RANGE = "SELECT name FROM customer WHERE id BETWEEN 1 AND 3"
+
+
+def parsed(content):
+    rows = list(csv.DictReader(io.StringIO(content.removeprefix("\ufeff"), newline="")))
+    return [row for row in rows if row["event"] != "note"], " ".join(r["details"] for r in rows if r["event"] == "note")
+
+
+def columns(rows, *names):
+    return [tuple(row[name] for name in names) for row in rows]
+
+
+async def export(team, *options):
+    return parsed((await team.run("history", "--csv", *options, as_json=False)).stdout)
+
+
+async def approved(team, agent, status):
+    assert await team.approve("ben", status) is None
+    return await agent.ended(status)
+
+
+async def test_a_row_has_its_possible_reads_its_proposals_and_its_changes(team):
+    ann, dan = await team.agent("nightly"), await team.agent("helper")
+    await dan.read("shop_sql", sql=RANGE)
+    await dan.read("shop_sql", sql="SELECT 2")
+    await dan.read("crm_sql", sql="SELECT 3")
+    await approved(team, ann, await ann.propose("shop_sql", rename("=1+1", 2)))
+    await approved(team, ann, await ann.propose("shop_sql", rename("other", 1)))
+    refused = await dan.propose("shop_sql", rename("no", 2))
+    await team.run("reject", refused["command_id"], "--reason", "wrong row", "--operator", "ann")
+    await team.run("reads", "--search", "SELECT 3", "--erase", "--yes", "--operator", "olivia")
+
+    rows, notes = await export(team, "customer", "2", "--since", "1d")
+    assert columns(rows, "event", "match", "person", "system") == [
+        ("read", "possible", "dan", "shop"),
+        ("read", "possible", "dan", "crm"),
+        ("proposed", "certain", "ann", "shop"),
+        ("approved", "certain", "ben", "shop"),
+        ("changed", "certain", "ann", "shop"),
+        ("proposed", "certain", "dan", "shop"),
+        ("rejected", "certain", "ann", "shop"),
+    ]
+    assert (rows[0]["details"], rows[6]["remark"]) == (RANGE, "wrong row")
+    assert "erased" in rows[1]["remark"]
+    assert columns(rows[4:5], "field", "before", "after", "approved_by") == [("name", "b", "'=1+1", "ben")]
+    assert "through a view" in notes
+
+    rows, _ = await export(team, "customer", "--person", "ben")
+    assert columns(rows, "event") == [("approved",)] * 2
+    rows, notes = await export(team, "--until", "2020-01-31")
+    assert not rows
+    assert "to 2020-01-31T23:59:59" in notes
+    assert 'person is named "anne"' in (await export(team, "--person", "anne"))[1]
+
+
+async def test_a_plan_is_approved_once_and_null_and_numbers_differ_from_text(team):
+    ann = await team.agent("nightly")
+    to_null = {"statements": [{"sql": "UPDATE customer SET name = NULL WHERE id = 1", "rows": 1}], "title": "Clear"}
+    removal = {"statements": [{"sql": "DELETE FROM customer WHERE id = 3", "rows": 1}], "title": "Remove"}
+    calls = [call("shop_sql", **to_null), call("crm_sql", **rename("NULL", 2)), call("crm_sql", **removal)]
+    await approved(team, ann, await ann.plan(*calls))
+    rows, _ = await export(team, "customer")
+    assert columns(rows[:2], "event", "person") == [("proposed", "ann"), ("approved", "ben")]
+    assert set(columns(rows[2:], "event", "person", "approved_by")) == {("changed", "ann", "ben")}
+    assert {("name", "a", "NULL"), ("name", "b", "'NULL"), ("id", "3", "")} <= {
+        *columns(rows, "field", "before", "after")
+    }
+    assert not (await export(team, "invoice"))[0]
+
+
+async def test_the_console_exports_only_what_the_person_may_see(team):
+    ann = await team.agent("nightly")
+    for system in ("shop", "crm"):
+        await ann.read(f"{system}_sql", sql=RANGE)
+        await approved(team, ann, await ann.propose(f"{system}_sql", rename(f"in {system}")))
+    await team.run("people", "set", "ben", "--system", "shop")
+    rows, _ = await export(team, "--person", "ben")
+    assert ("access changed", "ben") in columns(rows, "event", "object")
+
+    olivia, carla, dan = [await team.console(name) for name in ("olivia", "carla", "dan")]
+    assert 'action="/history.csv"' in (await carla.get("/history")).text
+    assert parsed((await olivia.get("/history.csv?name=&since=&person=ben")).text)[0] == rows
+    rows, notes = parsed((await carla.get("/history.csv")).text)
+    assert columns(rows, "event", "system") == [(each, "crm") for each in ("read", "proposed", "approved", "changed")]
+    assert "Only what carla may see" in notes
+    assert not parsed((await dan.get("/history.csv")).text)[0]
+    assert "Invalid start of the period" in (await dan.get("/history.csv?since=soon")).text
+    assert (await team.desk.asks("history", "customer", "--since", "1d")).error == "usage"
+
+
+@pytest.mark.parametrize(
+    "given", [{"since": "2026-02-30"}, {"until": "9999-12-31"}, {"since": "1d", "until": "2d"}, {"name": "()"}]
+)
+def test_an_impossible_request_is_refused(given):
+    with pytest.raises(CommandFailed):
+        AuditQuery.parse(10**12, **{"since": "", "until": "", "person": "", "name": ""} | given)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "is_mentioned"),
+    [
+        ("customer 42", 'select * from public."Customer"', True),
+        ("sales.customer 42", "SELECT * FROM\ncustomer", True),
+        ("customer 42", "SELECT customer_id FROM invoice WHERE id = 42", False),
+        ("notes/budget.md", "/srv/notes/budget.md", True),
+        ("budget.md", "notes/plan.md", False),
+        ("Deployment shop/web", "deployments shop", True),
+    ],
+)
+def test_a_read_is_possible_if_it_names_the_table_kind_or_file(name, text, is_mentioned):
+    assert AuditQuery.parse(1, since="", until="", person="", name=name).is_mentioned_in(text) == is_mentioned
+
+
+@pytest.mark.parametrize(("days", "was_shared", "expected"), [(30, False, 400), (7, False, 7), (30, True, 30)])
+def test_only_a_new_shared_server_keeps_reads_longer(tmp_path, days, was_shared, expected):
+    desk = connector_home(tmp_path / "home")
+    with editing(desk) as settings:
+        settings["retention"] = {"read_arguments_days": days}
+        if was_shared:
+            settings["team"] = {"url": URL}
+    save_options(load_config(desk.home), url=URL, listen=f"127.0.0.1:{free_port()}", slack=None, is_running=False)
+    assert load_config(desk.home).settings.retention.read_arguments_days == expected
