@@ -60,7 +60,8 @@ class AssertionVerifier:
             raise CredentialError(CredentialCode.BAD_SIGNATURE)
         if claims["iss"] != client_id:
             raise CredentialError(CredentialCode.WRONG_ISSUER, field="iss")
-        if claims["aud"] not in (self.issuer, [self.issuer]):
+        spellings = (self.issuer, self.issuer.removesuffix("/") + "/")  # URL libraries add a slash to a bare host
+        if not any(claims["aud"] in (each, [each]) for each in spellings):
             raise CredentialError(CredentialCode.WRONG_AUDIENCE, field="aud")
         _check_times(claims, now_s)
         return ClientAssertion(client_id=client_id, jti=_assertion_id(claims["jti"]))

@@ -21,6 +21,8 @@ from capabilities.strict_json import JsonValue
 DETAILS_MAX: Final = 8
 """The maximum number of entries in a token. A group of intents is one entry."""
 RESOURCES_MAX: Final = 16
+TABLES_MAX: Final = 50
+TABLE_CHARS_MAX: Final = 200
 LIMIT_MAX: Final = 1_000_000_000
 SCHEDULE_S_MAX: Final = 366 * 86_400
 APPROVERS_MAX: Final = 3
@@ -35,6 +37,7 @@ _WRITE_LIMITS: Final = frozenset({"max_uses", "max_bytes", "max_open_commands"})
 _QUERY_LIMITS: Final = frozenset({"max_uses"})
 _CONSTRAINTS: Final = frozenset({"approval", "effect_not_after", "repeat"})
 _PUBLISH_CONSTRAINTS: Final = _CONSTRAINTS | {"schedule_not_after", "unpublish"}
+_CUSTOM_CONSTRAINTS: Final = _CONSTRAINTS | {"tables"}
 
 
 class GrantAction(StrEnum):
@@ -116,6 +119,7 @@ class TokenConstraints:
     `allow_short_rules`: the same, but only a rule that names the agent and lasts at most an hour.
     Two apply only to publishing. `schedule_not_after_s` is the latest `publish_at`, for which the approval carries the
     authority past `effect_not_after_s`. `unpublish` allows proposals to take a post down.
+    `tables` are the only tables that a write may change, and apply only to an installation's own intents.
     """
 
     approvals: int = 0
@@ -125,6 +129,7 @@ class TokenConstraints:
     schedule_not_after_s: int | None = None
     unpublish: bool = False
     allow_short_rules: bool = False
+    tables: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -215,7 +220,8 @@ def _parse_limits(value: JsonValue, intent: IntentName) -> TokenLimits:
 
 
 def _parse_constraints(value: JsonValue, intent: IntentName) -> TokenConstraints:
-    writes = _PUBLISH_CONSTRAINTS if intent is GrantAction.PUBLISH else _CONSTRAINTS
+    others = _CONSTRAINTS if isinstance(intent, GrantAction) else _CUSTOM_CONSTRAINTS
+    writes = _PUBLISH_CONSTRAINTS if intent is GrantAction.PUBLISH else others
     allowed = frozenset[str]() if intent is GrantAction.QUERY else writes
     members = _require_known_members(value, required=frozenset(), allowed=allowed, field="constraints")
     return TokenConstraints(
@@ -226,7 +232,22 @@ def _parse_constraints(value: JsonValue, intent: IntentName) -> TokenConstraints
         unpublish=_boolean_member(members, "unpublish"),
         allow_rules=members.get("approval") == RULE_OR_HUMAN,
         allow_short_rules=members.get("approval") == SHORT_RULE_OR_HUMAN,
+        tables=_parse_tables(members["tables"]) if "tables" in members else None,
     )
+
+
+def is_table_name(name: str) -> bool:
+    """Whether a token can name this table."""
+    return 0 < len(name) <= TABLE_CHARS_MAX and name.isprintable() and name == name.strip()
+
+
+def _parse_tables(value: JsonValue) -> tuple[str, ...]:
+    if not isinstance(value, list) or not 0 < len(value) <= TABLES_MAX:
+        _raise_invalid_details("tables")
+    tables = tuple(item for item in value if isinstance(item, str) and is_table_name(item) and item != "*")
+    if len(set(tables)) != len(value):
+        _raise_invalid_details("tables")
+    return tables
 
 
 def _optional_time(members: dict[str, JsonValue], name: str) -> int | None:
@@ -288,6 +309,8 @@ def _constraints_json(constraints: TokenConstraints) -> dict[str, JsonValue]:
         members["schedule_not_after"] = constraints.schedule_not_after_s
     if constraints.unpublish:
         members["unpublish"] = True
+    if constraints.tables is not None:
+        members["tables"] = list(constraints.tables)
     return members
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
+from capabilities._access_limits import NO_LIMITS, AccessLimits
 from capabilities.details import AuthorizationDetail, Details, GrantAction, IntentName, TokenConstraints, TokenLimits
 from capabilities.errors import CredentialError, IssueCode, IssueError
 from capabilities.jws import TOKEN_CHARS_MAX, sign
@@ -21,6 +22,8 @@ from capabilities.token import LIFETIME_S_MAX, Claims, parse_claims
 
 QUERY_USES_DEFAULT: Final = 500
 CONTENT_BYTES_DEFAULT: Final = 262_144
+EFFECT_S_DEFAULT: Final = 86_400
+"""How long a command may start writes if its token does not say."""
 
 
 class RiskClass(StrEnum):
@@ -79,6 +82,7 @@ class DecisionRecord:
     closed_at_s: int | None = None
     may_unpublish: bool = False
     reads: tuple[str, ...] = ()
+    limits: AccessLimits = NO_LIMITS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +93,7 @@ class TokenRequest:
     `effect_not_after_s` (epoch seconds), `repeat`, `allow_rules` and `allow_short_rules` apply to each permission.
     `repeatable` names intents that may be repeated even without `repeat`.
     `schedule_not_after_s` and `unpublish` apply to publishing. `unpublish` is granted only if the decision allows it.
+    `limits` narrow the token, as those of the decision do.
     """
 
     client_id: str
@@ -108,6 +113,7 @@ class TokenRequest:
     unpublish: bool = True
     reads: tuple[str, ...] = ()
     allow_short_rules: bool = False
+    limits: AccessLimits = NO_LIMITS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,6 +136,12 @@ class Issuer:
         _check_decision(decision, request, self.tenant, now_s)
         if not 0 < request.ttl_s <= LIFETIME_S_MAX:
             raise IssueError(IssueCode.LIFETIME_TOO_LONG, field="ttl_s")
+        limits, expiry_s = decision.limits.narrowed(request.limits), now_s + request.ttl_s
+        if limits.has_ended(now_s):
+            raise IssueError(IssueCode.DECISION_EXPIRED)
+        if limits.until_s is not None:
+            expiry_s = min(expiry_s, limits.until_s)
+            request = replace(request, effect_not_after_s=request.effect_not_after_s or now_s + EFFECT_S_DEFAULT)
         claims = Claims(
             iss=self.issuer,
             sub=decision.agent,
@@ -137,12 +149,12 @@ class Issuer:
             aud=self.audience,
             iat=now_s,
             nbf=now_s,
-            exp=now_s + request.ttl_s,
+            exp=expiry_s,
             jti=new_id(),
             tenant=self.tenant,
             dec=decision.dec,
-            details=_authorization_details(decision, request, self.audience),
-            reads=request.reads,
+            details=limits.narrow_details(_authorization_details(decision, request, self.audience)),
+            reads=limits.narrow_reads(request.reads),
         )
         for grouped in (False, True):  # older gateways cannot read groups, so they are used only when needed
             payload = claims.encode(grouped=grouped)

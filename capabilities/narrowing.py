@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from capabilities._access_limits import AccessLimits
 from capabilities.details import AuthorizationDetail, Details, GrantAction
 from capabilities.errors import IssueCode, IssueError
 from capabilities.issuer import Permission, TokenRequest
@@ -43,8 +44,9 @@ def _apply_limits(request: TokenRequest, writes: list[AuthorizationDetail]) -> T
     """Apply one set of limits to all intents in the token."""
     first = next((detail for detail in writes if detail.intent is GrantAction.PUBLISH), writes[0])
     limits, constraints = first.limits, first.constraints
-    shared = replace(constraints, schedule_not_after_s=None, unpublish=False)
-    if any((detail.limits, detail.constraints) != (limits, shared) for detail in writes if detail is not first):
+    shared = replace(constraints, schedule_not_after_s=None, unpublish=False, tables=None)
+    others = ((each.limits, replace(each.constraints, tables=None)) for each in writes if each is not first)
+    if any(each != (limits, shared) for each in others):
         raise IssueError(IssueCode.INVALID_REQUEST, field=_FIELD)
     assert limits.max_bytes is not None, "a detail that proposes names it"
     assert limits.max_open_commands is not None, "a detail that proposes names it"
@@ -76,4 +78,5 @@ def _apply_limits(request: TokenRequest, writes: list[AuthorizationDetail]) -> T
         repeat=constraints.repeat,
         allow_rules=constraints.allow_rules,
         allow_short_rules=constraints.allow_short_rules,
+        limits=request.limits.narrowed(AccessLimits.of_details(tuple(writes))),
     )

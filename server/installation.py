@@ -92,6 +92,7 @@ class Installation:
         """Build a worker. `bus` announces the commands that need work."""
         from execution.engine.worker import Worker
         from server._permissions.operators import ConfiguredOperators, approvers_of, known_operators
+        from server._permissions.person_limits import PersonLimits
 
         return Worker(
             store=self.store,
@@ -106,6 +107,7 @@ class Installation:
             incarnation=self.identity.incarnation,
             approvers=ConfiguredOperators(self.config, approvers_of),
             operators=ConfiguredOperators(self.config, known_operators),
+            limits_of=PersonLimits(self.config, self.store).of_command,
             bus=bus,
             pace=self.throttle(),
             signals=self.signals,
@@ -150,6 +152,7 @@ class Installation:
         from execution.admission._reads import ReadQuotas
         from execution.admission._withdrawals import Withdrawals
         from server._permissions.operators import ConfiguredOperators, known_operators
+        from server._permissions.person_limits import PersonLimits
         from server.agent_api._plans import plan_offers
         from server.agent_api._reads import ReadService
         from server.agent_api._undo import UndoAuthorizer, undo_offers
@@ -168,6 +171,7 @@ class Installation:
             records=StoreRecords(self.store, self.clock, ConfiguredOperators(self.config, known_operators)),
             clock=self.clock,
             rates=self.rates(),
+            limits_of=PersonLimits(self.config, self.store).of_agent,
             lists=frozenset(settings.notify),
             places={grant_action_named(name): places for name, places in settings.grants().items()},
         )

@@ -6,6 +6,7 @@ import hashlib
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from capabilities.issuer import EFFECT_S_DEFAULT
 from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import document_digest, split_off_erasable_params
@@ -21,13 +22,14 @@ from execution.core.states import Blocker, CommandKind, EffectClass, Phase, Stat
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.core.windows import NONE, ActiveFreeze, FreezeWindows
+from execution.policy._write_limits import TABLES_PARAMETER, token_tables
 from execution.ports import IdGenerator
 from execution.proposal import Proposal, Proposer
 from execution.store._access import authority
 from execution.store._access.usage import QuotaUsage
 from execution.store.errors import LocksHeld
 
-GRANT_S_DEFAULT: Final = 86_400
+GRANT_S_DEFAULT: Final = EFFECT_S_DEFAULT
 ARTIFACT: Final = "artifact://sha256/"
 
 
@@ -114,6 +116,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
         params[PERSON_PARAMETER] = proposer.person
     if proposer.access_signers:
         params[SIGNERS_PARAMETER] = list(proposer.access_signers)
+    if tables := token_tables(proposer.details):
+        params[TABLES_PARAMETER] = tables
     if plan.objects:
         params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:

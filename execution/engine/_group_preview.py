@@ -27,6 +27,7 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine._rollback_promises import RollbackPromises
+from execution.policy._write_limits import OUTSIDE_ACCESS
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 
@@ -94,6 +95,8 @@ async def preview_calls(env: WorkerContext, group: Command) -> list[Preview] | C
 async def _preview_in_order(
     env: WorkerContext, group: Command, projection: Projection
 ) -> list[Preview] | CallRefusal | CannotTell:
+    from execution.engine._write_limits import call_limit_problem  # only workers need it
+
     digests = [call["sha256"] for call in listed_calls(group)]
     documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     previews: list[Preview] = []
@@ -111,6 +114,8 @@ async def _preview_in_order(
             return CallRefusal(position, found.code, found.message) if found.code == TOO_LARGE else found
         if isinstance(found, CheckFinding):
             return CallRefusal(position, found.code, found.message)
+        if excess := await call_limit_problem(env, group, call, intent.definition.name, found.receipts.values()):
+            return CallRefusal(position, OUTSIDE_ACCESS, excess)
         outlook = await promises.judge(position, intent, call, _context(env, group, call, found.receipts))
         if isinstance(outlook, CannotTell):
             return outlook

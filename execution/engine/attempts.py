@@ -57,6 +57,7 @@ from execution.core.unit_of_work import Authorization, UnitOfWork
 from execution.engine._group_approval import verify_group_approval
 from execution.engine._revisions import void_if_revised
 from execution.engine._turns import Turn, TurnLost, check_turn, yield_turn
+from execution.engine._write_limits import OutsideAccess, command_limit_problem
 from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.gates import check_approval_not_withdrawn, handle_fence_refusal
 from execution.engine.late_results import await_late_response, current_attempt, record_late_result
@@ -295,9 +296,13 @@ async def _commit_attempt_before_sending(
     """Commit the attempt. If the commit's own outcome is unknown, send nothing and record that."""
     await check_approval_not_withdrawn(drive, attempt.command_id)
     by_rule, guard = await (verify_group_approval if link_of(drive.saga.root) else verify_rule_approval)(drive)
+    checks = drive.context(attempt.command_id).receipts.values()
+    excess = await command_limit_problem(drive.env, drive.saga.root, checks)
 
     def journal_attempt(draft: UnitOfWork) -> None:
         _journal_attempt(drive, draft, attempt, look, mends=mends, by_rule=by_rule)
+        if excess and not (draft.fence and draft.fence.finish_only):
+            raise OutsideAccess(excess)
         if (before := readings_before(prepared)) is not None:
             draft.attach(attempt.command_id, AttachmentKind.BEFORE, {"readings": before})
 

@@ -35,10 +35,12 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_approval import approve_by_group
 from execution.engine._restored_state import ask_person
 from execution.engine._revisions import read_revision
+from execution.engine._write_limits import OutsideAccess, preview_limit_finding
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.rule_approval import request_approval
 from execution.policy._schedules import signed_terms
+from execution.policy._write_limits import OUTSIDE_ACCESS
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn
 from execution.store._commands import artifacts
 from execution.store.errors import FenceRefusalReason, FenceRefused
@@ -62,6 +64,8 @@ async def _run_check_gate(drive: LeasedSaga, command_id: str) -> Next:
     _report_read_to_throttle(drive, command_id, found)
     if isinstance(found, CannotTell) and found.code == TOO_LARGE and not _may_preview_again(drive, command_id, gate):
         found = (CheckFinding(code=TOO_LARGE, where=row.object_id, message=found.message, is_final=True),)
+    if isinstance(found, Receipt) and (excess := await preview_limit_finding(drive.env, drive.saga.root, found)):
+        found = (excess,)
     texts: Mapping[str, Any] = {}
     if gate.compare is not None and isinstance(found, tuple) and any(f.code in gate.compares for f in found):
         texts = await store_comparison(drive, command_id, gate.compare)
@@ -314,6 +318,8 @@ async def handle_fence_refusal(drive: LeasedSaga, command_id: str, refused: Fenc
                 _block_saga(drive, draft, command_id, Blocker.AWAITING_AUTHORIZATION, body)
             case FenceRefusalReason.REVOKED:
                 _handle_revocation(drive, draft, command_id, body)
+            case FenceRefusalReason.OUT_OF_SCOPE if isinstance(refused, OutsideAccess):
+                _fail_out_of_scope(drive, draft, command_id, body, OUTSIDE_ACCESS, refused.problem)
             case FenceRefusalReason.OUT_OF_SCOPE:
                 _fail_out_of_scope(drive, draft, command_id, body)
             case FenceRefusalReason.NOT_ITS_TURN:
@@ -357,10 +363,18 @@ def _wait_for_spacing(draft: UnitOfWork, command_id: str, until_ms: int | None, 
     draft.set(command_id, next_retry_at_ms=until_ms, claim_count=draft.row(command_id).claim_count - 1)
 
 
-def _fail_out_of_scope(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
+def _fail_out_of_scope(
+    drive: LeasedSaga,
+    draft: UnitOfWork,
+    command_id: str,
+    body: dict[str, Any],
+    code: str = "out_of_scope",
+    message: str = "",
+) -> None:
     """Fail a step whose target is outside the grant. Waiting cannot fix that."""
-    draft.note(command_id, FactType.ATTEMPT_UNSENT, {"code": "out_of_scope", **body})
-    refused = Refused(failure=FailureClass.BUSINESS, code="out_of_scope")
+    draft.note(command_id, FactType.ATTEMPT_UNSENT, {"code": code, **body})
+    refused = Refused(failure=FailureClass.BUSINESS, code=code, message=message)
+    record_message(draft, command_id, refused, of_write=True)
     decision = decide.before_fence(drive.step_state(draft.saga, command_id), refused, drive.jitter())
     apply_decision(draft, command_id, decision, drive.decision_context(draft.saga))
 

@@ -32,6 +32,7 @@ from execution.engine.observer import step_context
 from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.throttle import Throttle
+from execution.policy._write_limits import LimitsSource, no_limits
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
@@ -80,6 +81,7 @@ class WorkerContext:
     restraints: RestrictionCache
     slots: asyncio.Semaphore
     signals: Signals = field(default_factory=Signals)
+    limits_of: LimitsSource = no_limits
     late_responses: set[asyncio.Task[None]] = field(default_factory=set)
     wake: Callable[[DueSaga], None] = lambda due: None
     last_rules: dict[str, list[str]] = field(default_factory=dict)

@@ -28,6 +28,7 @@ from execution.engine.performer import Performer
 from execution.engine.quarantine import NeedsIsolation
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.throttle import Throttle
+from execution.policy._write_limits import LimitsSource, no_limits
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
@@ -79,6 +80,7 @@ class Worker:
         bus: Bus | None = None,
         pace: Throttle | None = None,
         signals: Signals | None = None,
+        limits_of: LimitsSource = no_limits,
     ) -> None:
         self._settings = settings
         self._clock = clock
@@ -111,6 +113,7 @@ class Worker:
             restraints=RestrictionCache(operators),
             slots=asyncio.Semaphore(settings.slots),
             signals=signals or Signals(),
+            limits_of=limits_of,
             wake=self.wake,
         )
 

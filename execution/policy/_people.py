@@ -23,9 +23,10 @@ _BUILT_IN_INTENTS: Final = {
 class Approver:
     """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs.
 
-    `intents` and `sites` limit what they can approve. `self_approval` lists the systems on which they can approve
-    their own agents' commands. None means no limit. `confirmed_access` has the people and decisions whose agents no
-    longer count as this person's, although this person signed their access. With `has_ended`, they may do nothing.
+    `systems`, `intents` and `sites` limit what they can approve. `self_approval` lists the systems on which they can
+    approve their own agents' commands. None means no limit. `confirmed_access` has the people and decisions whose
+    agents no longer count as this person's, although this person signed their access. With `has_ended`, they may do
+    nothing.
     """
 
     key: OperatorPublicKey | None
@@ -36,6 +37,7 @@ class Approver:
     sites: tuple[str, ...] | None = None
     self_approval: tuple[str, ...] | None = None
     use_systems: tuple[str, ...] | None = None
+    systems: tuple[str, ...] | None = None
     confirmed_access: frozenset[tuple[str, str]] = frozenset()
     has_ended: bool = False
 
@@ -52,20 +54,24 @@ class Approver:
     def covers(self, intent: str, site: str) -> bool:
         """Whether their limits include this intent and site. A wrapped server's name covers all of its tools."""
         named = self.intents is None or intent in self.intents or intent.partition(".")[0] in self.intents
-        return named and (self.sites is None or site in self.sites)
+        is_their_system = self.systems is None or _system_of_intent(intent, site) in self.systems
+        return named and is_their_system and (self.sites is None or site in self.sites)
 
     def covers_use(self, intent: str, site: str) -> bool:
         """Whether the limits for their own agents include this intent and site."""
         if self.use_systems is None:
             return self.covers(intent, site)
-        system = site if intent in _BUILT_IN_INTENTS.values() else intent
-        return "*" in self.use_systems or system in self.use_systems
+        return "*" in self.use_systems or _system_of_intent(intent, site) in self.use_systems
 
     def covers_command(self, root: Command) -> bool:
         """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""
-        if self.intents is None and self.sites is None:
+        if self.intents is None and self.sites is None and self.systems is None:
             return True
         return all(self.covers(_intent_of(definition), site) for definition, site in _definitions_and_sites(root))
+
+
+def _system_of_intent(intent: str, site: str) -> str:
+    return site if intent in _BUILT_IN_INTENTS.values() else intent.partition(".")[0]
 
 
 def _intent_of(definition_name: str) -> str:

@@ -19,14 +19,15 @@ from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store.connection import Connection
 from server._access import tokens
+from server._permissions import expiry
 from server._permissions.operators import known_operators
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.installation import Installation
 
 RENEWS: Final = "renews "
-DAY_MS: Final = 86_400_000
-WARNING_MS: Final = 7 * DAY_MS
+DAY_MS: Final = expiry.DAY_MS
+WARNING_MS: Final = expiry.WARNING_MS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,19 +92,8 @@ def _agent_access(at: Installation, agent: str, decision_id: str, conn: Connecti
         return access(status="has no valid signature", is_due=is_open, obstacle=obstacle)
     if decision.closed_at_ms is not None or is_revoked(RevocationKind.DECISION, decision_id):
         return access(status="was ended by an operator")
-    reminder = _renewal_reminder(decision, at.clock.now_ms())
+    reminder = expiry.renewal_reminder(decision, at.clock.now_ms())
     return access(status=reminder or "is active", is_due=bool(reminder))
-
-
-def _renewal_reminder(decision: authority.StoredDecision, now_ms: int) -> str:
-    left_ms = decision.valid_until_ms - now_ms
-    if left_ms <= 0:
-        return "has expired"
-    if decision.uses >= decision.uses_max or decision.tokens_issued >= decision.tokens_max:
-        return "is used up"
-    if decision.uses >= 0.9 * decision.uses_max:
-        return "is almost used up"
-    return "ends soon" if left_ms < min(WARNING_MS, (decision.valid_until_ms - decision.opened_at_ms) / 4) else ""
 
 
 def renewal_decision(

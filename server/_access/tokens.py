@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from capabilities._access_limits import NO_LIMITS, AccessLimits
 from capabilities.details import SCHEDULE_S_MAX, GrantAction, IntentName, grant_action_named
 from capabilities.errors import IssueCode, IssueError, KeyFileError
 from capabilities.identifiers import is_segment
@@ -45,6 +46,7 @@ from server._access.loosening import record_token
 from server._access.own_agents import is_personal, is_within_use_role
 from server._access.read_grants import DEFAULT_SCOPES, as_decision_resources, listed_reads, offered_reads, reads_within
 from server._permissions.operators import CONNECT_OWN_AGENT, known_operators
+from server._permissions.person_limits import PersonLimits
 from server.agent_api.request import TARGETS, target_of
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.roles import OperatorVerb
@@ -83,6 +85,7 @@ class DecisionScope:
     read_scopes: tuple[str, ...] = DEFAULT_SCOPES
     with_configured_reads: bool = True
     """Add hidden posts on the sites that have `read_drafts`."""
+    limits: AccessLimits = NO_LIMITS
 
     @property
     def sites(self) -> tuple[str, ...]:
@@ -103,7 +106,7 @@ def _without_wildcard(given: str | tuple[str, ...]) -> tuple[str, ...]:
 def build_decision(
     at: Installation, wanted: DecisionScope, *, by: str, tokens: int, uses: int, days: float
 ) -> authority.StoredDecision:
-    """Build a decision without recording it."""
+    """Build a decision without recording it. An end date among the limits takes the place of `days`."""
     now_ms = at.clock.now_ms()
     resources = [f"command/by-agent/{wanted.agent}", *(["command/any"] if wanted.any_query else [])]
     resources += [UNPUBLISH] if wanted.unpublish and GrantAction.PUBLISH in wanted.intents else []
@@ -117,6 +120,7 @@ def build_decision(
                 *resources,
                 *(resource_patterns(at, wanted) if wanted.intents else ()),
                 *as_decision_resources(read_resources(at, wanted)),
+                *wanted.limits.as_decision_resources(),
             ]
         ),
         evidence=canonical(list(wanted.evidence)),
@@ -124,7 +128,7 @@ def build_decision(
         policy_hash=policy_hash(at.config),
         outcome=DecisionOutcome.APPROVED.value,
         opened_at_ms=now_ms,
-        valid_until_ms=now_ms + int(days * 86_400_000),
+        valid_until_ms=wanted.limits.until_s * 1000 if wanted.limits.until_s else now_ms + int(days * 86_400_000),
         tokens_max=tokens,
         uses_max=uses,
     )
@@ -278,6 +282,7 @@ def _decision_record(decision: authority.StoredDecision) -> DecisionRecord:
         queries=queries,
         may_unpublish=UNPUBLISH in listed,
         reads=listed_reads(listed),
+        limits=AccessLimits.of_decision(listed),
         closed_at_s=None if decision.closed_at_ms is None else decision.closed_at_ms // 1000,
     )
 
@@ -302,6 +307,8 @@ async def issue(
     issuer = issuer_of(at)
     now_ms = await at.store.read(lambda conn: expiry_clock_ms(conn, at.clock.now_ms()))
     await _check_not_revoked(at, decision, request, issuer.key.kid)
+    of_person = await PersonLimits(at.config, at.store).of_agent(decision.agent, decision.dec)
+    request = replace(request, limits=request.limits.narrowed(of_person))
     if request.effect_not_after_s is None:
         request = replace(
             request,

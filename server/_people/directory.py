@@ -32,7 +32,7 @@ _DUTIES: Final = {
 class Person:
     """One person. `uses` and `approves` name their systems in words, and are empty without that role.
 
-    `state` is `active`, `no access`, or that of their invitation: `invited`, `unconfirmed` or `expired`.
+    `state` is `active`, `no access`, `ended`, or that of their invitation: `invited`, `unconfirmed` or `expired`.
     """
 
     name: str
@@ -44,6 +44,9 @@ class Person:
     logins: tuple[str, ...]
     agents: tuple[str, ...]
     rules: tuple[str, ...]
+    read_only: bool
+    tables: tuple[str, ...] | None
+    until: str | None
 
 
 async def list_people(at: Installation) -> list[Person]:
@@ -54,9 +57,12 @@ async def list_people(at: Installation) -> list[Person]:
     def describe(name: str, section: OperatorSection, state: str) -> Person:
         return Person(
             name=name,
-            state=state,
+            state="ended" if section.limits.has_ended(at.clock.now_ms() // 1000) else state,
+            read_only=section.read_only,
+            tables=section.tables,
+            until=section.until,
             roles=tuple(map(str, section.roles)),
-            uses=_used_systems(section),
+            uses=_with_write_limits(_used_systems(section), section),
             approves=_describe_limits(section) if OperatorRole.APPROVE in section.roles else "",
             duties=tuple(duty for role, duty in _DUTIES.items() if role in section.roles),
             logins=_logins(section),
@@ -86,6 +92,13 @@ def _agents_by_person(at: Installation, conn: Connection) -> dict[str, set[str]]
     return agents
 
 
+def _with_write_limits(systems: str, section: OperatorSection) -> str:
+    writes = section.limits.writes
+    if not systems or writes is None:
+        return systems
+    return f"{systems} (changes only {', '.join(writes)})" if writes else f"{systems} (read-only)"
+
+
 def _used_systems(section: OperatorSection) -> str:
     if OperatorRole.ISSUE in section.roles:
         return _ALL
@@ -99,6 +112,8 @@ def _used_systems(section: OperatorSection) -> str:
 def _describe_limits(section: OperatorSection) -> str:
     if () in (section.intents, section.sites):
         return ""
+    if section.systems and section.sso is None:  # groups may narrow `intents`
+        return ", ".join(section.systems)
     systems = _ALL if section.intents is None else ", ".join(section.intents)
     return systems if section.sites is None else f"{systems} (only {', '.join(section.sites)})"
 

@@ -13,7 +13,7 @@ import hmac
 import re
 import shlex
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from pydantic import BaseModel, Field, ValidationError
 
@@ -38,7 +38,7 @@ class Invitation(BaseModel, frozen=True):
 
     name: str
     origin: str
-    section: dict[str, list[str]] | None
+    section: dict[str, Any] | None
     expires_at_ms: int
     valid_s: int = _DEFAULT_VALID_S
     secret: str = Field(repr=False)
@@ -60,7 +60,7 @@ class Invitation(BaseModel, frozen=True):
         return registered_passkey(registration, self.id, self.origin) if authentic else None
 
 
-async def invite(at: Installation, name: str, section: dict[str, list[str]] | None, valid_s: int) -> Invitation:
+async def invite(at: Installation, name: str, section: dict[str, Any] | None, valid_s: int) -> Invitation:
     """Create an invitation, which replaces any earlier one for that name. Raises CommandFailed."""
     file, origin = _invitation_file(at, name), at.config.settings.console.origin()
     if origin is None:
@@ -128,11 +128,16 @@ def _command_to_repeat(invitation: Invitation, settings: Settings) -> str:
     has_whole_systems = not sites and set(intents) <= set(settings.intent)
     if invitation.section is None:
         words = ["operator", "invite", invitation.name, "--add-device"]
-    elif settings.team.is_shared and has_whole_systems and set(roles) <= {"use", "approve"}:
+    elif section.keys() - {"roles", "intents", "sites"} or (
+        settings.team.is_shared and has_whole_systems and set(roles) <= {"use", "approve"}
+    ):
         words = ["people", "invite", invitation.name, *(f"--{role}" for role in roles)]
     else:
         words = ["operator", "invite", invitation.name, *_repeated_option("--role", roles)]
-    words += _repeated_option("--system", intents) + _repeated_option("--site", sites)
+    words += _repeated_option("--system", section.get("systems", intents)) + _repeated_option("--site", sites)
+    words += _repeated_option("--table", section.get("tables", []))
+    words += ["--read-only"] if section.get("read_only") else []
+    words += ["--until", section["until"]] if "until" in section else []
     if invitation.valid_s != _DEFAULT_VALID_S:
         words += ["--ttl", f"{invitation.valid_s}s"]
     return shlex.join(["remit", *words])

@@ -24,29 +24,52 @@ _OPEN_DECISIONS_MAX: Final = 1_000_000
 
 
 def change_access(
-    home: Path, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
+    home: Path,
+    name: str,
+    roles: Mapping[OperatorRole, bool],
+    limits: Mapping[str, list[str]] | None,
+    keys: Mapping[str, Any] | None = None,
 ) -> OperatorSection:
-    """Give or take those roles, and replace the person's limits unless `limits` is None. Raises CommandFailed."""
+    """Give or take those roles, and replace the person's systems unless `limits` is None. Raises CommandFailed.
+
+    `keys` are further keys of their section, with None for those to delete.
+    """
 
     def edit_document(document: Any, settings: Settings) -> None:
         before = settings.operator[named_operator(settings, name)]
         after = [role.value for role in OperatorRole if roles.get(role, role in before.roles)]
         if before.sso is not None and before.sso.follows_groups:
-            _check_only_ends_confirmation(settings, name, roles, limits)
+            if roles or limits is not None:
+                _check_only_ends_confirmation(settings, name, roles, limits)
         elif not after:
             fix = f"To end their access, run `remit people remove {name}`."
             raise CommandFailed("usage", f"{name} would have no role left.", fix, ExitCode.USAGE)
         if OperatorRole.APPROVE not in after and operators_with_role(settings, OperatorRole.APPROVE) == (name,):
             raise CommandFailed("operator_needed", f"Only {name} can approve.", "Add another approver first.")
+        if keys and keys.get("until"):
+            _check_others_remain(settings, name)
         section = document["operator"][name]
+        for key, value in (keys or {}).items():
+            section.pop(key, None)
+            if value is not None:
+                section[key] = value
         section["roles"] = after
         if limits is not None:
-            for key in ("intents", "sites", "use_systems"):
+            for key in ("systems", "intents", "sites", "use_systems"):
                 section.pop(key, None)
             section.update(limits)
 
     edit_config(home, edit_document)
     return load_config(home).settings.operator[name]
+
+
+def _check_others_remain(settings: Settings, name: str) -> None:
+    """Refuse an end date after which nobody could give access or approve."""
+    for role in (OperatorRole.ISSUE, OperatorRole.APPROVE):
+        lasting = [each for each in operators_with_role(settings, role) if settings.operator[each].until is None]
+        if lasting == [name]:
+            message = f"{name} is the only person who has the {role} role without an end date."
+            raise CommandFailed("operator_needed", message, "Give someone else that role first.")
 
 
 def _check_only_ends_confirmation(

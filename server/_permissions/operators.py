@@ -22,6 +22,7 @@ from execution.policy._permissions import CONNECT_OWN_AGENT as CONNECT_OWN_AGENT
 from execution.policy._permissions import Action, Place, refusal
 from execution.policy.approvers import Approver, Approvers, eligible_approvers
 from server._permissions.reloading import ReloadedSettings
+from server.configuration._end_dates import without_ended_access
 from server.configuration.loader import (
     OPERATOR_KEY_VARIABLE,
     Config,
@@ -222,7 +223,7 @@ class ConfiguredOperators(Mapping[str, Approver]):
             return self._settings.last_valid
         from server.configuration._sso.access import with_current_access
 
-        return with_current_access(self._settings.last_valid, self._home)
+        return without_ended_access(with_current_access(self._settings.last_valid, self._home))
 
 
 def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: bool = False) -> Approvers:
@@ -257,5 +258,6 @@ def rights_of(settings: Settings, name: str) -> Approver:
         sites=section.sites,
         self_approval=settings.team.self_approval if settings.team.is_shared else None,
         use_systems=section.use_systems,
+        systems=section.systems,
         has_ended=section.is_locked_out,
     )

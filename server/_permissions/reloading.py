@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capabilities.file_cache import file_stamp
+from server.configuration._end_dates import without_ended_access
 from server.configuration.loader import CONFIG_NAME, Config, load_config
 from server.configuration.settings import Settings
 
@@ -18,6 +19,7 @@ class ReloadedSettings:
 
     def current(self, *, force: bool = False) -> Settings:
         """Reload the file if it has changed. Raises ConfigError, and then tries again on the next call."""
+        self.last_valid = without_ended_access(self.last_valid)
         stamp = self.stamp = file_stamp(self._home / CONFIG_NAME)
         if force or stamp != self._loaded_stamp:
             self.last_valid = load_config(self._home).settings

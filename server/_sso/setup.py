@@ -13,6 +13,7 @@ from server._people.operator_config import edit_config
 from server._sso.accounts import linked_people
 from server._sso.approvers import link_of
 from server._sso.provider import connect, delete_refresh_token, sso_of
+from server.configuration._limit_keys import LIMIT_KEYS
 from server.configuration._sso.memberships import read_memberships, write_private_file
 from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for
@@ -81,7 +82,10 @@ async def checked_with_provider(config: Config, section: SsoSection, secret: str
 
 def save_section(config: Config, section: SsoSection, secret: str | None) -> None:
     """Write `[sso]`, and the client secret if there is a new one. Raises CommandFailed."""
-    keys = section.model_dump(mode="json")
+    keys = section.model_dump(mode="json", exclude_none=True)
+    for group in keys["group"].values():
+        if not group["read_only"]:
+            del group["read_only"]
     if secret is not None:
         write_private_file(config.home, SECRET_FILE, secret.encode())
         keys["client_secret_file"] = SECRET_FILE
@@ -118,10 +122,11 @@ def turn_off(config: Config) -> None:
 def _unlink(document: Any, current: Settings, name: str) -> None:
     section = document["operator"][name]
     del section["sso"]
-    access = current.operator[name].model_dump(mode="json", include={"roles", "intents", "sites", "use_systems"})
+    kept = {"roles", "systems", "intents", "sites", "use_systems", *LIMIT_KEYS}
+    access = current.operator[name].model_dump(mode="json", include=kept)
     for key, value in access.items():
         section.pop(key, None)
-        if value is not None:
+        if value is not None and value is not False:
             section[key] = value
 
 

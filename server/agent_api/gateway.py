@@ -8,11 +8,12 @@ transaction. The token itself is never passed on.
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final, Protocol
 
+from capabilities._access_limits import NO_LIMITS, AccessLimits
 from capabilities.credential import tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
 from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
@@ -128,7 +129,10 @@ class AuthorizedProposal:
 
 
 class Gateway:
-    """Authenticates and authorizes the tool calls of one installation."""
+    """Authenticates and authorizes the tool calls of one installation.
+
+    `limits_of` returns the current limits of the person behind an agent and a decision.
+    """
 
     def __init__(
         self,
@@ -141,7 +145,9 @@ class Gateway:
         lists: frozenset[str],
         places: Mapping[IntentName, Collection[str]],
         rates: SharedRates | None = None,
+        limits_of: Callable[[str, str], Awaitable[AccessLimits]] | None = None,
     ) -> None:
+        self._limits_of = limits_of
         self._verifier = verifier
         self._proposals = proposals
         self.statuses = statuses
@@ -163,6 +169,7 @@ class Gateway:
         try:
             began_s = self._clock.awake_s()
             await self._check_revocation(capability, "http", "")
+            capability = await self._within_current_limits(capability, "http", "")
             self._just_checked = (capability, began_s)
         except StoreError:
             log.debug("could not check for revocation; the tool call will check again")
@@ -321,7 +328,20 @@ class Gateway:
             raise await self.refuse(token_file_refusal(error), None, intent, target) from None
         if not self._use_check_of_request(capability):
             await self._check_revocation(capability, intent, target)
+            return await self._within_current_limits(capability, intent, target)
         return capability
+
+    async def _within_current_limits(self, capability: Capability, intent: str, target: str) -> Capability:
+        """Narrow a token whose person has less access than when it was issued. Raises GatewayRefused."""
+        claims = capability.claims
+        limits = await self._limits_of(claims.sub, claims.dec) if self._limits_of else NO_LIMITS
+        if limits == NO_LIMITS:
+            return capability
+        if limits.has_ended(self._clock.now_ms() // 1000):
+            ended = standard_refusal("expired", fix="The access of this agent's person has ended. Tell the user.")
+            raise await self.refuse(ended, capability, intent, target)
+        details, reads = limits.narrow_details(claims.details), limits.narrow_reads(claims.reads)
+        return replace(capability, claims=replace(claims, details=details, reads=reads))
 
     def _use_check_of_request(self, capability: Capability) -> bool:
         """Whether `authenticate` has just checked this very request. That serves one call of `identify_caller`."""

@@ -215,16 +215,15 @@ class GatewayTools:
         except (CredentialError, KeyFileError, GatewayRefused):
             return self.texts
         details, places = capability.claims.details, self.reads.allowed_places if self.reads else lambda *_: []
-        unreadable = {
-            query.text.name
+        is_readable = {
+            query.text.name: not set(query.tool.places).isdisjoint(places(capability, query.grant, query.operation))
             for query in self._queries
-            if set(query.tool.places).isdisjoint(places(capability, query.grant, query.operation))
         }
         actions = {QUERY.name, *(detail.intent.action for detail in details)}
         return tuple(
             text
             for text in self.texts
-            if text.name not in unreadable and (text.granted_by(details) if text.granted_by else text.name in actions)
+            if is_readable.get(text.name, text.granted_by(details) if text.granted_by else text.name in actions)
         )
 
     def brief_texts_for(self, caller: Caller) -> list[ToolText]:

@@ -57,6 +57,7 @@ SECTIONS: Final = {
     },
     "Manage access": {
         "people": CommandIndexEntry("_people.people", "Invite and manage the people on a shared server."),
+        "bot": CommandIndexEntry("_people.bot", "Add and manage bots, such as CI jobs, on a shared server."),
         "sso": CommandIndexEntry("_people.sso", "Let people sign in through an OpenID Connect provider."),
         "operator": CommandIndexEntry("_people.operator", "Invite, list and remove the people who approve."),
         "decision": CommandIndexEntry("_access.decisions", "Manage what agents may propose (also `remit access`)."),

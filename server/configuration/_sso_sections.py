@@ -7,6 +7,8 @@ from typing import Final, Self
 
 from pydantic import Field, model_validator
 
+from capabilities._access_limits import AccessLimits
+from server.configuration._limit_keys import EndTime, SystemTable, limits_from
 from server.configuration.listeners import ConfigSection
 
 ALL_SYSTEMS: Final = "*"
@@ -20,6 +22,17 @@ class GroupSection(ConfigSection):
     """Systems on which members may use agents. `*` means all."""
     approve: tuple[str, ...] = ()
     """Systems on which members may approve. `*` means all."""
+    read_only: bool = False
+    """Let members' agents read, and propose nothing."""
+    tables: tuple[SystemTable, ...] | None = None
+    """Let members' agents change only these tables, each as `SYSTEM:TABLE`."""
+    until: EndTime | None = None
+    """When the group stops giving any access, such as `2030-01-31T18:00:00Z`."""
+
+    @property
+    def limits(self) -> AccessLimits:
+        """What members' agents may change, and until when."""
+        return limits_from(self.read_only, self.tables, self.until)
 
 
 class SsoSection(ConfigSection):

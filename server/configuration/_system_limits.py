@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from server.configuration.settings import Settings
+from server.configuration.settings import OperatorSection, Settings
 from server.exits import CommandFailed, ExitCode
 
 
@@ -33,12 +33,35 @@ def limits_for(settings: Settings, systems: Collection[str]) -> dict[str, list[s
     require_known_systems(systems, known)
     if not systems:
         return {}
-    intents = sorted({known[name][0] for name in systems})
-    if all(name in settings.intent for name in systems):
-        return {"intents": intents}
-    sites = sorted({place for name in systems for place in known[name][1]})
-    for name, (intent, places) in known.items():
-        if name not in systems and intent in intents and set(places) <= set(sites):
+    limits = enclosing_limits(settings, systems)
+    for name, (intent, places) in known.items() if "sites" in limits else ():
+        if name not in systems and intent in limits["intents"] and set(places) <= set(limits["sites"]):
             message = f'These systems would include "{name}", because one of them has a place with that name.'
             raise CommandFailed("usage", message, f"Add --system {name}, or name fewer systems.", ExitCode.USAGE)
-    return {"intents": intents, "sites": sites}
+    return limits
+
+
+def enclosing_limits(settings: Settings, systems: Collection[str]) -> dict[str, list[str]]:
+    """Return the narrowest `intents` and `sites` that include those systems. Unknown ones are left out."""
+    known = {name: its for name, its in known_systems(settings).items() if name in systems}
+    intents = sorted({intent for intent, _ in known.values()})
+    if all(name in settings.intent for name in known):
+        return {"intents": intents}
+    return {"intents": intents, "sites": sorted({place for _, places in known.values() for place in places})}
+
+
+def systems_key(settings: Settings, systems: Collection[str]) -> dict[str, list[str]]:
+    """Return the operator's `systems` key, or none if no system is named. Raises CommandFailed."""
+    require_known_systems(systems, known_systems(settings))
+    return {"systems": sorted(systems)} if systems else {}
+
+
+def with_implied_limits(settings: Settings) -> Settings:
+    """Fill in `intents` and `sites` from `systems`. They can include a further system, which `systems` excludes."""
+
+    def completed(person: OperatorSection, systems: Collection[str]) -> OperatorSection:
+        implied = enclosing_limits(settings, systems).items()
+        return person.model_copy(update={key: tuple(names) for key, names in implied if getattr(person, key) is None})
+
+    people = {name: completed(its, its.systems) for name, its in settings.operator.items() if its.systems is not None}
+    return settings.model_copy(update={"operator": settings.operator | people}) if people else settings

@@ -344,6 +344,10 @@ def load_config(
         from server.configuration._sso.access import with_current_access
 
         settings = with_current_access(settings, home)
+    if any(person.until for person in settings.operator.values()):
+        from server.configuration._end_dates import without_ended_access
+
+        settings = without_ended_access(settings)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
     if instead:
         settings = settings.model_copy(update={"http": settings.http.model_copy(update=instead)})
@@ -464,6 +468,10 @@ def parse_settings(text: str, file: Path) -> Settings:
     except ValidationError as error:
         raise _explain_validation_error(error, file, text) from None
     _check_settings(settings, file, text)
+    if any(person.systems is not None for person in settings.operator.values()):
+        from server.configuration._system_limits import with_implied_limits
+
+        return with_implied_limits(settings)
     return settings
 
 

@@ -12,9 +12,11 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
 from adapters.transport.network import LOOPBACK, Proxy
+from capabilities._access_limits import AccessLimits
 from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
+from server.configuration._limit_keys import EndTime, SystemTable, limits_from
 from server.configuration._sso_sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
 from server.configuration._urls import has_password
@@ -137,6 +139,8 @@ class IssuerSection(ConfigSection):
 class ClientSection(ConfigSection):
     """A program that fetches its own tokens with OAuth 2.1 client credentials and acts as `client:NAME`."""
 
+    owner: str = ""
+    """The person who is reminded before its access ends. `remit bot add` sets it, and names the agent after them."""
     public_key_file: str
     """The client's public key in PEM format (Ed25519 or P-256)."""
     decision: str
@@ -183,20 +187,33 @@ class OperatorSection(ConfigSection):
     """Agent names that this person also acts as, so that they cannot approve those agents' proposals."""
     roles: tuple[OperatorRole, ...] = tuple(role for role in OperatorRole if role is not OperatorRole.USE)
     """What the operator may do: any of `issue`, `approve`, `repair`, `audit` and `use`."""
+    systems: tuple[str, ...] | None = None
+    """Limit the `approve` and `use` roles to these systems. `remit people` writes this key."""
     intents: tuple[str, ...] | None = None
     """Limit the `approve` and `use` roles to these intents, such as `publish`, a wrapped server or `SERVER.TOOL`."""
     sites: tuple[str, ...] | None = None
     """Limit the `approve` and `use` roles to these sites, services or places."""
     use_systems: tuple[str, ...] | None = None
-    """Give the `use` role these systems (`*` for all) instead of those in `intents` and `sites`."""
+    """Give the `use` role these systems (`*` for all) instead of those in `systems`, `intents` and `sites`."""
+    read_only: bool = False
+    """Let this person's agents read, and propose nothing."""
+    tables: tuple[SystemTable, ...] | None = None
+    """Let this person's agents change only these tables, each as `SYSTEM:TABLE`. `SYSTEM:*` is a whole system."""
+    until: EndTime | None = None
+    """When the person loses all roles, such as `2030-01-31T18:00:00Z`."""
     confirmed_access: tuple[str, ...] = ()
     """Decisions that someone else signed for this person's agents, and that this person confirmed in the console."""
     sso: LinkSection | None = None
     """The person's account at the single sign-on provider."""
 
     @property
+    def limits(self) -> AccessLimits:
+        """What their agents may change, and until when."""
+        return limits_from(self.read_only, self.tables, self.until)
+
+    @property
     def is_locked_out(self) -> bool:
-        """Whether single sign-on has left the person without a role, so that they cannot even log in."""
+        """Whether single sign-on or `until` has left the person without a role, so that they cannot even log in."""
         return self.use_systems == () and not self.roles
 
 

@@ -26,6 +26,7 @@ from server.console._loosening import load_loosening
 from server.console._undo import undo_offer
 from server.console._visibility import can_see
 from server.console.rendering import OperatorRequest, render_page
+from server.jobs._bot_status import list_bots
 from server.jobs.outages import current_outages
 
 _REDRAW_MS: Final = 60_000
@@ -38,6 +39,8 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     listed = _share_rows(needs.proposals)
     outages = await at.store.read(partial(current_outages, at.catalog, visit.now_ms))
     ending = [access for access in await agents_access(at) if access.is_due]
+    viewer = visit.viewer
+    bots = [bot for bot in await list_bots(at) if bot.is_due and (viewer.sees_all or bot.owner == viewer.name)]
     frozen = await active_restrictions(visit)
     loosened = await load_loosening(visit)
     broken = await at.store.read(partial(server_problems, at))
@@ -68,6 +71,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
         decided=[each for each in decided if each not in elsewhere],
         ending=ending,
+        bots=bots,
         frozen=frozen,
         loosened=loosened,
         outages=outages,

@@ -317,7 +317,29 @@ async def open_remote_gateway(
     *,
     sign_in: RenewingTokens | None = None,
 ) -> AsyncIterator[RemoteGateway]:
-    """Open a client for the gateway at `url`, with no redirects, environment proxies or retries.
+    """Open a client for the gateway at `url`. Raises like `_gateway_client`."""
+    client = _gateway_client(url, ca, proxy)
+    async with client, aclosing(RemoteGateway(url, token_file, client, version, sign_in=sign_in)) as gateway:
+        yield gateway
+
+
+async def request_json(
+    url: str, ca: Path | None, proxy: Proxy | None, form: Mapping[str, str] | None = None
+) -> GatewayResponse:
+    """Get a JSON object, or post a form for one. Raises NoGatewayResponse."""
+    try:
+        async with (
+            _gateway_client(url, ca, proxy) as client,
+            client.stream("GET" if form is None else "POST", url, data=form) as response,
+        ):
+            document = json.loads(await _read_body(response))
+    except (httpx2.HTTPError, ValueError) as error:
+        raise NoGatewayResponse(type(error).__name__) from None
+    return GatewayResponse(response.status_code, document if isinstance(document, dict) else {})
+
+
+def _gateway_client(url: str, ca: Path | None, proxy: Proxy | None) -> httpx2.AsyncClient:
+    """Return an HTTP client with no redirects, environment proxies or retries.
 
     `ca` replaces the system's trusted certificates. Raises OSError (ssl.SSLError) if it cannot be read.
     """
@@ -329,11 +351,9 @@ async def open_remote_gateway(
     timeout = httpx2.Timeout(READ_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
     proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None
     via = None if proxy is None else httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
-    client = httpx2.AsyncClient(
+    return httpx2.AsyncClient(
         proxy=via, verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
     )
-    async with client, aclosing(RemoteGateway(url, token_file, client, version, sign_in=sign_in)) as gateway:
-        yield gateway
 
 
 def _read_token(path: Path) -> str:

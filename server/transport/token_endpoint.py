@@ -227,12 +227,15 @@ class TokenEndpoint:
         """Return the client's decision and the widest token it allows."""
         section = clients[assertion.client_id.removeprefix(CLIENT_PREFIX)]
         decision = await tokens.load_verified_decision(self._at, section.decision)
+        uses_left = decision.budget.uses - decision.spent.uses
         return decision, TokenRequest(
             client_id=assertion.client_id,
-            permissions=decision.permissions,
+            permissions=tuple(
+                each for each in decision.permissions if each.intent in self._at.config.settings.grants()
+            ),
             queries=tokens.token_query_scopes(decision),
             reads=decision.reads,
-            uses=section.uses,
+            uses=max(1, min(section.uses, uses_left)) if section.owner else section.uses,
             open_commands_max=section.open,
             repeat=section.repeat,
             approvals=section.approvals,

@@ -285,8 +285,8 @@ HOSTILE: Final[dict[str, tuple[Hostile, int, str]]] = {
         "wrong_audience",
     ),
     "two audiences": (lambda p: p.ask(client_assertion=p.assertion(aud=[p.issuer.url, "x"])), 401, "wrong_audience"),
-    "a slash behind the audience": (
-        lambda p: p.ask(client_assertion=p.assertion(aud=p.issuer.url + "/")),
+    "two slashes behind the audience": (
+        lambda p: p.ask(client_assertion=p.assertion(aud=p.issuer.url + "//")),
         401,
         "wrong_audience",
     ),

@@ -35,6 +35,7 @@ from server.cli._access.decisions import (
     parse_intents,
     sign_and_record_decision,
 )
+from server.cli._access.limits import LimitOptions, ReadOnlyOption, TableOption, UntilOption
 from server.cli._access.revoke import REVOKED, revoke_any
 from server.cli.help_text import new_command_group
 from server.cli.options import (
@@ -52,6 +53,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import NEW_TOKEN, CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from capabilities.details import IntentName
     from capabilities.issuer import DecisionRecord, TokenRequest
     from capabilities.token import Claims
     from execution.store.connection import Connection
@@ -147,18 +149,19 @@ def issue(
     read_drafts: ReadDraftsOption = False,
     unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
     brief: _BriefOption = None,
+    read_only: ReadOnlyOption = False,
+    table: TableOption = None,
+    until: UntilOption = None,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server._access.read_grants import read_scopes
-    from server._access.tokens import DecisionScope, allowed_intents
+    from server._access.tokens import DecisionScope
 
     if watch and out is None and host is None:
         raise CommandFailed("usage", "--watch needs a token file to renew.", "Add --out FILE.", ExitCode.USAGE)
-    _check_query_only(query_only, any_query, {"--intent": intent is not None, "--read-drafts": read_drafts})
-    if allow_rules and approvals > 1:
-        raise CommandFailed(
-            "usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", ExitCode.USAGE
-        )
+    beyond_queries = {"--intent": intent is not None, "--read-drafts": read_drafts, "--table": bool(table)}
+    _check_query_only(query_only, any_query, beyond_queries | {"--read-only": read_only})
+    _check_combinations(read_only and (no_reads or bool(article)), allow_rules and approvals > 1)
     wanted = DecisionScope(
         agent=parse_agent_name(agent), intents=(), site=distinct_values(site), article=distinct_values(article)
     )
@@ -178,14 +181,27 @@ def issue(
     shown = TokenOutput(out=out, host=host, way=way, url=url, as_json=as_json, target=target, brief=brief)
 
     async def run_issue(at: Installation) -> None:
-        asked = wanted
-        if not query_only:
-            intents = await allowed_intents(at, decision) if decision and intent is None else parse_intents(at, intent)
-            asked = replace(wanted, intents=intents)
+        intents = () if query_only else await _chosen_intents(at, intent, decision)
+        asked = replace(wanted, intents=intents, limits=LimitOptions(read_only, table, until).limits(at, intents))
         who = acting_operator(at, operator, OperatorVerb.TOKEN_ISSUE)
         await _issue_token(at, asked, limits, effects_s, decision, shown, watch, who)
 
     with_installation(home, run_issue)
+
+
+async def _chosen_intents(at: Installation, intent: IntentOption, decision: str | None) -> tuple[IntentName, ...]:
+    from server._access.tokens import allowed_intents
+
+    return await allowed_intents(at, decision) if decision and intent is None else parse_intents(at, intent)
+
+
+def _check_combinations(is_read_only_without_reads: bool, has_rules_and_approvers: bool) -> None:
+    if is_read_only_without_reads:
+        message = "With --no-reads or --article, a read-only token could read nothing."
+        raise CommandFailed("usage", message, "Remove that option or --read-only.", ExitCode.USAGE)
+    if has_rules_and_approvers:
+        message = "A rule cannot replace several approvers."
+        raise CommandFailed("usage", message, "Remove --allow-rules.", ExitCode.USAGE)
 
 
 def _check_query_only(query_only: bool, any_query: bool, others: dict[str, bool]) -> None:
@@ -367,6 +383,7 @@ async def _issue_token(
         resources = sorted({resource for item in request.permissions for resource in item.resources})
         said = {"decision": named, "resources": resources, "watch": watch, **limits}
         said |= {"reads": list(request.reads)} if request.reads else {}
+        said |= {"limits": listed} if (listed := wanted.limits.as_decision_resources()) else {}
         async with who.attempt(wanted.agent, act_id=token_id, **said) as by:
             raw, claims = await issuing.issue(at, decision, request, token_id=token_id, by=by)
         if shown.out is not None:
@@ -447,6 +464,7 @@ def _token_request(
         permissions=tuple(permissions),
         queries=issuing.token_query_scopes(decision),
         reads=reads_within(decision.reads, permissions) if wanted.read_scopes else (),
+        limits=wanted.limits,
         **limits,
     )
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from execution.core._principals import PERSON
+from server.cli._access.limits import AllTablesOption, LimitOptions, ReadOnlySwitch, TableOption, UntilSwitch
 from server.cli._people.operator import note_other_hosts
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
@@ -15,6 +16,7 @@ from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from server.configuration.settings import OperatorSection
     from server.installation import Installation
 
 
@@ -26,15 +28,20 @@ def change(
     all_systems: Annotated[bool, typer.Option("--all-systems", help="Give them every system.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    read_only: ReadOnlySwitch = None,
+    table: TableOption = None,
+    all_tables: AllTablesOption = False,
+    until: UntilSwitch = None,
 ) -> None:
-    """Change a person's roles or systems.
+    """Change a person's roles, systems, tables or end date.
 
-    Agents that have more access than the person now has are signed out at once. No restart is needed.
+    It applies at once, also to waiting proposals. Agents that lose a system are signed out. No restart is needed.
     """
     from server._people.invitations import invitations_of
     from server._people.role_changes import change_access, sign_out_excess_agents
     from server._permissions.operators import named_operator
-    from server.configuration._system_limits import limits_for
+    from server.configuration._limit_keys import LIMIT_KEYS
+    from server.configuration._system_limits import systems_key
 
     if not name.removeprefix(PERSON):  # it would stand for the home's only administrator
         raise CommandFailed("usage", "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE)
@@ -42,8 +49,9 @@ def change(
     roles = {role: is_given for role, is_given in chosen.items() if is_given is not None}
     if system and all_systems:
         raise CommandFailed("usage", "--system and --all-systems cannot be combined.", "Remove one.", ExitCode.USAGE)
-    if not (roles or system or all_systems):
-        fix = "Add --use, --no-use, --approve, --no-approve, --system NAME or --all-systems."
+    options = LimitOptions(read_only, table, until, all_tables)
+    if not (roles or system or all_systems or options.is_given):
+        fix = "Add an option such as --no-approve, --system NAME, --read-only, --table NAME or --until WHEN."
         raise CommandFailed("usage", "No change was given.", fix, ExitCode.USAGE)
 
     async def run_change(at: Installation) -> None:
@@ -52,10 +60,14 @@ def change(
             fix = "Confirm them first, or invite them again with other roles and systems."
             raise CommandFailed("unknown_operator", f"{name} is invited, but not confirmed yet.", fix, ExitCode.AUTH)
         person = named_operator(settings, name)
-        limits = limits_for(settings, distinct_values(system)) if system or all_systems else None
-        section = change_access(at.config.home, person, roles, limits)
+        limits = systems_key(settings, distinct_values(system)) if system or all_systems else None
+        if options.limits_writes and not settings.team.is_shared:
+            fix = "Limit an agent's token instead, with the same option of `remit token issue`."
+            raise CommandFailed("usage", "People have their own agents only on a shared server.", fix, ExitCode.USAGE)
+        systems = _used_systems(settings.operator[person]) if limits is None else limits.get("systems")
+        section = change_access(at.config.home, person, roles, limits, options.changed_keys(at, systems))
         signed_out = await sign_out_excess_agents(at, person)
-        access = section.model_dump(mode="json", include={"roles", "intents", "sites"})
+        access = section.model_dump(mode="json", include={"roles", "systems", "intents", "sites", *LIMIT_KEYS})
         lines = [f"{person} can now {describe_access(section.model_dump())}."]
         if OperatorRole.ISSUE in section.roles:
             lines.append("With the issue role, they can still give any agent access to any system.")
@@ -67,3 +79,9 @@ def change(
         note_other_hosts(at, output)
 
     with_installation(home, run_change, urgent=True)
+
+
+def _used_systems(section: OperatorSection) -> tuple[str, ...] | None:
+    """Return the systems that their agents can have, or None for all."""
+    named = section.use_systems or section.systems or section.intents
+    return None if not named or "*" in named else named

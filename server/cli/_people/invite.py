@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import format_timestamp
+from server.cli._access.limits import LimitOptions, ReadOnlyOption, TableOption, UntilOption
 from server.cli._people.operator import INVITATION_S_MAX
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
@@ -30,19 +31,24 @@ def invite(
     ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
     home: HomeOption = None,
     as_json: JsonOption = False,
+    read_only: ReadOnlyOption = False,
+    table: TableOption = None,
+    until: UntilOption = None,
 ) -> None:
     """Print a single-use invitation for each person.
 
-    Without --use or --approve, they may do both. An invitation grants nothing until `remit people confirm`.
+    Without --use or --approve, they may do both. With --read-only or --table, they use agents, and approve only with
+    --approve. An invitation grants nothing until `remit people confirm`.
     """
     from server._people import invitations as _invitations
     from server.agent_api.results import format_time
-    from server.configuration._system_limits import limits_for
+    from server.configuration._system_limits import enclosing_limits, systems_key
 
     valid_s, people = parse_duration_s(ttl), distinct_values(names)
     if not 0 < valid_s <= INVITATION_S_MAX:
         raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
-    chosen = {"use": use, "approve": approve}
+    options = LimitOptions(read_only, table, until)
+    chosen = {"use": use or options.limits_writes, "approve": approve}
     roles = [role for role in chosen if chosen[role]] or list(chosen)
 
     async def run_invite(at: Installation) -> None:
@@ -52,10 +58,12 @@ def invite(
             raise CommandFailed("no_address", "This server has no URL that colleagues can connect to.", fix)
         for name in people:
             _check_new_name(settings, name)
-        section = {"roles": roles, **limits_for(settings, distinct_values(system))}
+        systems = distinct_values(system)
+        section = {"roles": roles, **systems_key(settings, systems), **options.new_keys(at, systems or None)}
         replaced = [each.name for each in _invitations.invitations_of(at) if each.name in people]
         invitations = [await _invitations.invite(at, name, section, valid_s) for name in people]
         if as_json:
+            section |= enclosing_limits(settings, systems) if systems else {}
             rows = [
                 {"name": each.name, "url": each.url, "expires_at": format_time(each.expires_at_ms), **section}
                 for each in invitations
@@ -89,7 +97,7 @@ def _check_new_name(settings: Settings, name: str) -> None:
         raise CommandFailed("operator_exists", f"{name} is already on this server.", fix, ExitCode.USAGE)
 
 
-def _print_invitations(invitations: list[Invitation], section: dict[str, list[str]]) -> None:
+def _print_invitations(invitations: list[Invitation], section: dict[str, Any]) -> None:
     for each in invitations:
         if "use" in section["roles"]:
             print(f"Send {each.name} this command, to run on their computer. --for names their MCP client.\n")

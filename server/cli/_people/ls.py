@@ -31,5 +31,6 @@ def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 def _row(person: Person) -> list[str]:
     other_roles = ", ".join(role for role in person.roles if role not in ("use", "approve"))
-    cells = (person.name, person.state, person.uses, person.approves, other_roles, ", ".join(person.agents))
+    state = f"{person.state} until {person.until}" if person.until and person.state != "ended" else person.state
+    cells = (person.name, state, person.uses, person.approves, other_roles, ", ".join(person.agents))
     return [cell or "-" for cell in cells]

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from _remit import files
+from server.cli._access.limits import describe_limits
+from server.cli._people import sso_group
 from server.cli._people.wording import describe_access
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 sso = new_command_group("Let people sign in through an OpenID Connect provider.")
 Name = Annotated[str, typer.Argument(help="Name of the person.")]
+
+sso.command("group")(sso_group.group)
 
 
 def register(app: typer.Typer) -> None:
@@ -119,13 +123,13 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
         f"Redirect URI: {uri}",
         f"Each person is checked every {_duration(section.check_every_s)}. "
         f"Access lapses {_duration(section.lapse_after_s)} after the last successful check.",
-        "If a person loses only some of their access, their agents keep it for up to "
-        "15m after the check, until their tokens expire.",
         with_home(approvers, home),
         "",
     )
     groups = [(name, _systems(group.use), _systems(group.approve)) for name, group in section.group.items()]
     shown = [*map(text_line, lines), render_table(("group", "uses agents on", "approves on"), groups)]
+    limited = {name: describe_limits(group.limits) for name, group in section.group.items()}
+    shown += [text_line(f"The access of {name} is {limits}.") for name, limits in limited.items() if limits]
     if people:
         shown += [text_line(""), render_table(("person", "email", "checked", "state"), map(_person_row, people))]
     document = {

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 import shlex
 import socket
 import sys
 from logging import getLogger
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
@@ -21,7 +22,10 @@ from server.exits import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from server.configuration.loader import Config
     from server.transport.mcp_stdio import ProtocolStreams
+    from server.transport.stdio_proxy import RenewingTokens
 
+_NO_FILE: Final = Path(os.devnull, "none")
+"""A bot has no token file, and no tool list can be saved next to this path."""
 TokenFile = Annotated[
     Path | None,
     typer.Option("--token-file", help="Agent token file, reread on every call (default: REMIT_TOKEN_FILE)."),
@@ -142,6 +146,10 @@ def connect(
     sign_in: Annotated[
         Path | None, typer.Option("--sign-in", help="Renew tokens from this file, which `remit join` writes.")
     ] = None,
+    bot: Annotated[
+        str | None, typer.Option("--bot", help="Sign in as this bot, with its key in REMIT_BOT_KEY or --key-file.")
+    ] = None,
+    key_file: Annotated[Path | None, typer.Option("--key-file", help="With --bot: the file with its key.")] = None,
 ) -> None:
     """Connect a stdio MCP client to an HTTP gateway."""
     from adapters.transport.network import Proxy
@@ -153,24 +161,27 @@ def connect(
     if not is_safe_url(url):
         fix = "Use an https:// URL without a query or password. http:// is allowed only for 127.0.0.1 and localhost."
         raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE)
-    source = token_file or sign_in
-    if source is None or (token_file and sign_in):
+    if sum(map(bool, (token_file, sign_in, bot))) != 1 or (key_file and not bot):
         fix = "For a team's server, `remit join` sets up the client."
-        raise CommandFailed("usage", "Pass either --token-file or --sign-in.", fix, ExitCode.USAGE)
-    file = source.expanduser().absolute()
+        raise CommandFailed("usage", "Pass either --token-file, --sign-in or --bot.", fix, ExitCode.USAGE)
+    file = (token_file or sign_in or _NO_FILE).expanduser().absolute()
     try:
         via = Proxy.parse(proxy) if proxy else None
     except ValueError:
         raise CommandFailed(
             "usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
         ) from None
-    joined = None
+    joined: RenewingTokens | None = None
     if sign_in:
         from server.transport._joined import open_sign_in
 
         joined, via = open_sign_in(file, url, ca, via)
     if not url.lower().startswith("https:"):
         via = None  # the gateway is on this machine, and a proxy could read the token
+    if bot:
+        from server.transport._bot_sign_in import BotSignIn, load_bot_key
+
+        joined = BotSignIn(url, bot, load_bot_key(key_file), ca, via)
     wire = take_protocol_streams()
     start_logging("info")
     if token_file and not file.exists():

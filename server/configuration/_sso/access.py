@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from pathlib import Path
-from typing import Final
 
+from capabilities._access_limits import ANY_TABLE, AccessLimits
+from server.configuration._end_dates import NO_ACCESS
+from server.configuration._limit_keys import keys_of
 from server.configuration._sso.memberships import Memberships, Standing, read_memberships, standing_of
 from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for
@@ -18,7 +20,6 @@ from server.configuration.settings import OperatorSection, Settings
 from server.exits import CommandFailed
 from server.machine import SystemClock
 
-_NO_ACCESS: Final = {"roles": (), "intents": (), "use_systems": ()}
 _latest: dict[Path, tuple[object, Settings]] = {}
 """Each home's last inputs and result. Callers recognize unchanged settings by their identity."""
 
@@ -72,18 +73,41 @@ def _current_groups(settings: Settings, memberships: Memberships) -> dict[str, t
     for name, person in settings.operator.items():
         if person.sso is not None and person.sso.follows_groups:
             is_active = standing_of(settings, memberships, name, now_ms) is Standing.ACTIVE
-            groups[name] = memberships[person.sso.account_id].groups if is_active else ()
+            its = memberships[person.sso.account_id].groups if is_active else ()
+            groups[name] = _without_ended_groups(settings, its, now_ms // 1000)
     return groups
+
+
+def _without_ended_groups(settings: Settings, groups: tuple[str, ...], now_s: int) -> tuple[str, ...]:
+    """If all of a person's groups have ended, they are kept, and give the person an end date in the past."""
+    mapped = settings.sso.group if settings.sso else {}
+    return tuple(name for name in groups if name in mapped and not mapped[name].limits.has_ended(now_s)) or groups
+
+
+def _group_limits(settings: Settings, groups: Collection[GroupSection]) -> AccessLimits:
+    """Return limits that allow whatever one of the groups allows."""
+    ends = [each.limits.until_s for each in groups]
+    until_s = None if None in ends else max(filter(None, ends), default=None)
+    if all(each.limits.writes is None for each in groups if each.use):
+        return AccessLimits(until_s=until_s)
+    writes: set[str] = set()
+    for each in groups:
+        for system in system_names(settings) - {ALL_SYSTEMS} if ALL_SYSTEMS in each.use else each.use:
+            tables = each.limits.tables_of(system)
+            writes |= {f"{system}:{table}" for table in ((ANY_TABLE,) if tables is None else tables)}
+    return AccessLimits(writes=tuple(sorted(writes)), until_s=until_s)
 
 
 def _with_groups(settings: Settings, person: OperatorSection, groups: Collection[str]) -> OperatorSection:
     if settings.sso is None or not groups:
-        return person.model_copy(update=_NO_ACCESS)
+        return person.model_copy(update=NO_ACCESS)
     granted = granted_by(settings.sso, groups)
     roles = set() if has_unconfirmed_passkey(person) else set(person.roles) - {OperatorRole.USE}
     if settings.sso.trust_approvers:
         roles.add(OperatorRole.APPROVE)
-        person = person.model_copy(update={"intents": None, "sites": None})
+        person = person.model_copy(update={"systems": None, "intents": None, "sites": None})
+    mapped = [section for name, section in settings.sso.group.items() if name in groups]
+    person = person.model_copy(update=keys_of(person.limits.narrowed(_group_limits(settings, mapped))))
     limits = approval_limits(settings, granted.approve)
     intents = _narrowed(person.intents, limits.get("intents"), has_tools=True)
     sites = _narrowed(person.sites, limits.get("sites"), has_tools=False)

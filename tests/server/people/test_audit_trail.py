@@ -45,7 +45,7 @@ async def test_a_new_approver_and_a_passkey_in_anothers_name_are_recorded_and_re
         ("operator:olivia", "passkey add", "ben", f"passkey {bens.code}"),
         ("operator:olivia", "passkey add", "sam", f"passkey {sams.code}"),
         ("operator:olivia", "people add", "sam", "roles: approve"),
-        ("operator:olivia", "people set", "ann", "intents: shop (was the default)"),
+        ("operator:olivia", "people set", "ann", "intents: shop (was the default); systems: shop (was the default)"),
         ("operator:olivia", "people set", "dan", "roles: approve, use (was use)"),
     ]
     sent = await alerts(team.at)

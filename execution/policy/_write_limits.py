@@ -1,0 +1,70 @@
+"""Decides whether a write is within the limits of its token and of its person.
+
+A limit on tables is judged by the `tables` fact of a connector's preview, which includes the tables that a change
+reaches indirectly. The write is conditional on that preview. Without complete facts, the write is refused.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import Any, Final, TypeAlias
+
+from capabilities._access_limits import NO_LIMITS, AccessLimits, common_names
+from execution.core._calls.changes import ChangeList
+from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, UNSEEN_FIELD
+from execution.core.command import Command
+from execution.core.outcomes import Receipt
+
+OUTSIDE_ACCESS: Final = "outside_access"
+TABLES_FACT: Final = "tables"
+TABLES_PARAMETER: Final = "tables"
+"""Among a command's parameters, the tables that its token may change, for each system with such a limit."""
+LimitsSource: TypeAlias = Callable[[Command], Awaitable[AccessLimits]]
+"""Returns the current limits of the person who is responsible for a command."""
+_NO_WORKAROUND: Final = "Tell the user, and do not look for a workaround."
+
+
+async def no_limits(root: Command) -> AccessLimits:
+    """The `LimitsSource` of a worker that knows no people."""
+    return NO_LIMITS
+
+
+def token_tables(details: Iterable[Mapping[str, Any]]) -> dict[str, list[str]]:
+    """Return the value of `TABLES_PARAMETER` for a proposer's authorization details."""
+    return {
+        detail["actions"][0].removeprefix("propose_"): list(detail["constraints"]["tables"])
+        for detail in details
+        if "tables" in detail.get("constraints", ())
+    }
+
+
+def limit_problem(
+    system: str, of_token: Mapping[str, list[str]], of_person: AccessLimits, checks: Iterable[Receipt], now_s: int
+) -> str | None:
+    """Return why the write may not be made, in words for its agent, or None. `checks` include its preview."""
+    if of_person.has_ended(now_s):
+        return f"The access of this agent's person has ended. {_NO_WORKAROUND}"
+    allowed = common_names(tuple(of_token[system]) if system in of_token else None, of_person.tables_of(system))
+    if allowed is None:
+        return None
+    if not allowed:
+        return f"This access no longer allows changes to {system}. {_NO_WORKAROUND}"
+    problem = _preview_problem(allowed, next((each.data for each in checks if FACTS_FIELD in each.data), {}))
+    return problem and f"This access may change only these tables of {system}: {', '.join(allowed)}. {problem}"
+
+
+def _preview_problem(allowed: tuple[str, ...], preview: Mapping[str, Any]) -> str | None:
+    try:
+        tables = json.loads(preview[FACTS_FIELD])[TABLES_FACT]
+        changes = ChangeList.from_json(preview[CHANGES_FIELD])
+    except (KeyError, ValueError):  # masking a secret can break the JSON
+        tables = None
+    if not isinstance(tables, list):
+        return f"Remit cannot tell which tables the call would change. {_NO_WORKAROUND}"
+    if outside := [name for name in tables if name not in allowed]:
+        return f"The call would change {', '.join(outside)}, directly or through a cascade. {_NO_WORKAROUND}"
+    if not changes.is_complete or UNSEEN_FIELD in preview:
+        cause = changes.unlisted or "Remit cannot list all of its changes."
+        return f"The call could change other tables too. {cause} {_NO_WORKAROUND}"
+    return None
