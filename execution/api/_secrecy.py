@@ -99,6 +99,8 @@ def _as_text(value: str) -> str:
 def _is_named_secret(name: str, container: str) -> bool:
     if is_secret_name(name, container=container):
         return True
+    if "encrypted" in words(container).split("_") and words(name) in ("value", "data", "payload", "content"):
+        return True
     if words(name) == "community":
         return "snmp" in container.lower()
     is_glued = re.search(r"(password|passwd|passphrase|secret|token|psk|community|cookie)\d*$", name.lower())

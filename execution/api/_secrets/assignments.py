@@ -39,9 +39,11 @@ _LINE_START: Final = re.compile(r"(?:\A|\n)[ \t]*+(?:[-+] *+|export |ENV |:)?\Z"
 _LINE_END: Final = re.compile(r"[ \t;]{0,16}+(?:[\r\n#]|\Z)")
 _SETTER: Final = re.compile(r"""(?:define|put|set|add)\w{0,16}\( ?["']\Z""", re.IGNORECASE)
 _COMMAND: Final = re.compile(r"[^\n]{0,256}? -")
+_LIST: Final = re.compile(r"\[[^\[\]]{1,4096}+|(?:\n {1,64}+\w{1,64}+:)?(?:\n {0,64}+- [^\s:]{1,512}+(?=\n|\Z))+")
+_ITEM: Final = re.compile(r"""[\s"'\[,]([\w+/.=-]{16,}+)""", re.ASCII)
 _PROSE: Final = re.compile(r"[A-Za-z] [A-Za-z]+: [a-z]+:? [a-z]")
 """An error such as "failed to get token: connection refused"."""
-_LONG_VALUE: Final = re.compile(r"""[:=] {0,8}+["']?(?P<value>[\w+/-]{24,}+=*+)(?![\w.@:])""", re.ASCII)
+_LONG_VALUE: Final = re.compile(r"""[:=] {0,8}+["']?(?P<value>[\w+/-]{20,}+=*+)(?![\w.@:])""", re.ASCII)
 
 
 def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
@@ -57,6 +59,8 @@ def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
         if naming_of(name) in (Naming.NEUTRAL, Naming.HARMLESS):
             continue
         before = text[max(0, start - _LOOK_BACK_CHARS) : start]
+        if separator.lastgroup == "assigned" and (items := _LIST.match(text, separator.end())):
+            yield from _random_items(name, items, is_data=is_data)
         value = _value_after(name, before, separator, is_data=is_data)
         if value is None or before.endswith("checksum/"):
             continue
@@ -66,6 +70,12 @@ def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
             position = value.end()
     if is_data:
         yield from _generated_keys(text)
+
+
+def _random_items(name: str, items: re.Match[str], *, is_data: bool) -> Iterator[Span]:
+    for item in _ITEM.finditer(items.string, *items.span()):
+        if is_random(item[1]) and is_secret_value(name, item[1], is_data=is_data):
+            yield item.span(1)
 
 
 def _part_end(text: str, position: int) -> int:
@@ -114,7 +124,13 @@ def _secret_span(
         end = start + len(text[start:end].rstrip().rstrip(";" if separator.lastgroup == "space" else ""))
     found = text[start:end]
     if separator.lastgroup == "space" and not _is_directive(name, before, value, is_data=is_data):
-        return (start, end) if is_generated_key(found, 16) and naming_of(name) is not Naming.SUSPECT else None
+        ends_line = is_data and name.lower().endswith("password") and _LINE_END.match(text, end)
+        is_chosen = ends_line and len(found) >= 8 and re.search(r"[A-Za-z]\d", found)
+        return (
+            (start, end)
+            if is_chosen or (is_generated_key(found, 16) and naming_of(name) is not Naming.SUSPECT)
+            else None
+        )
     if separator.lastgroup == "assigned" and not is_quoted and not is_random(found, 12):
         is_error = _PROSE.match(text, max(separator.start() - len(name) - 2, 0)) and "pass" not in name.lower()
         is_sentence = not is_data and found.isalpha() and not _LINE_END.match(text, end)

@@ -46,6 +46,9 @@ _LOGINS: Final = tuple(
         ("curl", rf"""\s(?:-[a-zA-Z]{{0,4}}u ?|--(?:proxy-)?user[ =])["']?[\w.@$\{{\}}-]{{0,64}}+:{_ARGUMENT}"""),
         ("identified", r"(?i)identified (?:with \w{1,32} )?(?:by|as) '(?P<value>[^'\n]{1,256}+)'"),
         ("auth-pass ", rf"auth-pass \S{{1,64}}+ {_ARGUMENT}"),
+        ("stats auth ", rf"stats auth [\w.-]{{1,64}}+:{_ARGUMENT}"),
+        ("rabbitmqctl ", rf"rabbitmqctl (?:add_user|change_password) \S{{1,64}}+ {_ARGUMENT}"),
+        ("mc ", rf"\bmc (?:alias set|config host add)(?: \S{{1,256}}+){{3}} {_ARGUMENT}"),
         ("user ", r"(?m)^ {0,16}+user \S{1,64}+ on (?:[^\n>]{0,128} )?>(?P<value>\S{1,256}+)"),
     )
 )

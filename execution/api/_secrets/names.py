@@ -69,7 +69,7 @@ _ABOUT_A_SECRET: Final = re.compile(
     r"^(is|has|use|must|needs?|requires?|num|max|min|allow|enable|disable|skip)_|(lost|forgot|change|show)_password$"
     r"|_(at|on|date|time|count|type|rate|enabled|required|expires|expiry|changed|status|state|method|algorithm|length"
     r"|limit|usage|used|names?|scopes?|policy|provider|prefix|file|path|dir|ref|env|min|max|mode|ttl|age|header)$"
-    r"|passwords?_key$"
+    r"|passwords?_key$|(fastcgi|uwsgi|scgi|grpc|memcached)_pass$"
 )
 _IDENTIFIER: Final = re.compile(
     r"(^|_)(ids?|[ug]?uids?|sid|oid|identifier|ref|reference|number|no|arn|handle|version|revision|rev|commit|tag|etag"

@@ -17,7 +17,8 @@ _NO_VALUE: Final = re.compile(
     r"|[*x•.]+|\$\(.*\)|\$\{.*\}|\$__\w+\{.*|(?-i:\$[A-Z_][A-Z_0-9]*)|\$\d|\{\{.*|%\(\w+\)s|%\w*%|%[sv]|<[\w :=-]+>"
     r"|[{\[]|\{\w*\}|\[\]|a:0:\{\}|\([a-z ,]+\)|\[(redacted|filtered|hidden|withheld).*|\d+(ms|[smhd])"
     r"|/(app|certs?|config|data|etc|home|keys?|mnt|opt|run|secrets?|srv|tmp|usr|var|vault)(/[\w.-]+)*"
-    r"|(\.{1,2}|~)(/[\w.-]+)+|https?://[^@?]*|(?-i:Invalid|Forbidden|Unsupported)",
+    r"|(\.{1,2}|~)(/[\w.-]+)+|[\w./-]+\.(key|pem|crt|p12|jks|json|txt)"
+    r"|https?://[^@?]*|(?-i:Invalid|Forbidden|Unsupported)",
     re.IGNORECASE | re.DOTALL,
 )
 """Switches, counts, masks, paths, references to variables, and the first words of validation errors."""

@@ -6,12 +6,15 @@ import json
 import random
 import string
 import uuid
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from pydantic import BaseModel
 
-from remit import CREDENTIAL_MASK, Secrecy, find_secrets, is_secret_name, judge_values, mask_credentials
+from execution.api.redaction import with_credential_masking
+from remit import CREDENTIAL_MASK, Secrecy, compare, find_secrets, is_secret_name, judge_values, mask_credentials
 from tests.execution.api.test_credential_forms import KEY, PUBLIC_KEY
 
 
@@ -52,6 +55,10 @@ def found(text, name=""):
         ("<name>fs.secret.key</name>\n<value>§</value>", TOKEN),
         ("args:\n  - --client-secret\n  - §\n", TOKEN),
         ("[mail]\npassword = §\nport = 25", "hunter22"),
+        ('api_keys = ["§", "none"]', TOKEN),
+        ("secrets:\n  system:\n    - §\nport: 80", hexes(32)[0]),
+        ("  stats auth admin:§\n", "hunter22"),
+        ("mc alias set store http://minio:9000 admin §", "hunter22"),
         ("encryption_salt: §\n", hexes(32)[0]),
         ("Cookie: lang=en; sid=§; theme=dark", TOKEN),
         ("https://discord.com/api/webhooks/1029384756102938/§", TOKEN),
@@ -79,6 +86,7 @@ def test_only_the_secret_is_found_also_inside_json(form, secret):
         json.dumps({"key": "SHOP-1024", "total_tokens": 12345, "token_type": "bearer", "secretName": "shop-tls"}),
         'Warning: secret "db-login" not found\nToken expired\nPassword changed.\n',
         "https://github.com/shop/react-hooks/commit/" + hexes(40)[0],
+        "fastcgi_pass php:9000;\nprivate_key: /tls/key.pem\nprivateKey: tls.key\ncookie_secure: true",
         "ca.crt: " + base64.b64encode(PUBLIC_KEY.encode()).decode(),
         "Order PO-2024-000123 was sent to ann@example.org at 2024-01-05T10:00:00Z.",
     ],
@@ -115,7 +123,7 @@ SECRET_COLUMNS = {
     "cache.blob": ["\\x" + KEY.encode().hex()],
     "access_tokens.sha256": hexes(64),
     "submitters.slug": texts(14),
-    "encrypted_configs.value": texts(60),
+    "encrypted_configs.value": texts(40, form='{{"p":"{}","h":{{}}}}'),
     "llm_api_keys.extra_headers": hexes(32, f"{'0a1b' * 6}:{{}}"),
     "oc_api.key": texts(256),
     "oc_user.code": ["", "", *texts(40)[:1]],
@@ -168,6 +176,19 @@ def test_a_name_alone_does_not_hide_a_column_that_an_earlier_setup_left_readable
     assert [is_secret_name(name) for name in ("api_key", "tls_psk", "cookie")] == [True, False, False]
 
 
+def test_a_comparison_that_was_signed_with_less_masking_still_matches():
+    class Settings(BaseModel):
+        pass
+
+    def shown(settings, signed=None):
+        context = SimpleNamespace(settings=settings, key="key", step="check", results={"check": signed})
+        return compare(context, "DB_PASSWORD=hunter22\nWORKERS=2", "DB_PASSWORD=hunter22\nWORKERS=3")
+
+    former, masking = shown(Settings()), with_credential_masking(Settings())
+    assert shown(masking, former).data == former.data
+    assert ("hunter22" in str(former.data), "hunter22" in str(shown(masking).data)) == (True, False)
+
+
 PIECES = ["password", "token", "key", "=", ": ", '"', "'", "\\", "\n", " ", "://", ":", "@", "😀", "{", "a1", TOKEN]
 TEXTS = st.lists(st.sampled_from(PIECES), max_size=10).map("".join)
 
@@ -179,7 +200,21 @@ def test_masked_json_stays_valid(value):
 
 @pytest.mark.parametrize(
     "piece",
-    ["key=", "key:", "token ", 'password="', "pass", "://a:", "://hook/", "$2a$", "cookie: a=", '"a",', "mysql -"],
+    [
+        "key=",
+        "key:",
+        "key:[",
+        "key:\n- ",
+        "token ",
+        'password="',
+        "pass",
+        "://a:",
+        "://hook/",
+        "$2a$",
+        "cookie: a=",
+        '"a",',
+        "mysql -",
+    ],
 )
 def test_a_long_repetitive_text_is_scanned(piece):
     """A pattern that takes quadratic time would not finish."""
