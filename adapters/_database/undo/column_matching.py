@@ -67,7 +67,7 @@ class _Comparison:
         for name in missing:
             free = [each for each in self.new.types if each not in found.names.values()]
             holding = [each for each in free if self._holds(name, each) and (each in added or self._varies(each))]
-            if len(holding) > 1:
+            if len(holding) > 1 or any(self._has_rival(name, each, missing) for each in holding):
                 holding = [each for each in holding if each == aligned.get(name)]
             if holding:
                 found.names[name] = holding[0]
@@ -78,6 +78,10 @@ class _Comparison:
             if is_free and name != other and self._could_be(name, other, is_last=is_last):
                 found.names[name] = other
                 found.assumed.add(name)
+
+    def _has_rival(self, name: str, other: str, missing: list[str]) -> bool:
+        """Two columns with equal values in the sample, such as two timestamps, could each have become `other`."""
+        return any(self._agreement(each, other) >= self._agreement(name, other) for each in missing if each != name)
 
     def _could_be(self, name: str, other: str, *, is_last: bool) -> bool:
         """A guess must not put the values of a left-out column where agents can read them."""

@@ -131,3 +131,12 @@ async def test_rows_of_earlier_releases_follow_a_rename_with_a_warning(db):
     assert people(db, "name, town, phone") == [("Ann", "Oslo", None), ("Bob", "Rome", None)]
     assert all("assumes that person.city was renamed to town" in each.preview.warning for each in (deletion, update))
     assert "person.note" in deletion.result.notice
+
+
+async def test_a_column_that_two_others_could_have_become_gets_no_wrong_value(db):
+    writer = Writer(db, PEOPLE + "UPDATE person SET note = city WHERE id > 1;")
+    deleted = await writer.run(DELETE)
+    alter(db, "DROP COLUMN city", "RENAME COLUMN note TO memo")
+    undo = await deleted.undo()
+    is_named_as_lost = "person.note" in undo.preview.warning
+    assert db.sql("SELECT memo FROM person WHERE id = 1") == [(None if is_named_as_lost else "first",)]
