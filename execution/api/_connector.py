@@ -79,6 +79,8 @@ class Preview:
         startup: Set it if the write starts something that takes time to become ready. It needs `readiness`.
         former_state: If the connector has changed how it computes `state`, what it would have computed before. Commands
             that were approved with that state still run, and `apply` then gets it as `call.approved`.
+        state_parts: If `state` is one digest, digests of its parts. A provisional preview can then give the parts that
+            it knows as its `state`.
     """
 
     changes: ChangeList
@@ -89,6 +91,7 @@ class Preview:
     is_provisional: bool = False
     startup: Startup | None = None
     former_state: Any = None
+    state_parts: Mapping[str, str] | None = None
 
 
 @dataclass(frozen=True)

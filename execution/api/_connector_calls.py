@@ -37,6 +37,7 @@ from execution.core._calls.check_fields import (
     OUTLOOK_FIELD,
     STARTUP_FIELD,
     STATE_FIELD,
+    STATE_PARTS_FIELD,
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
@@ -229,6 +230,8 @@ class ConnectorBinding(BoundIntent):
         }
         if preview.former_state not in (None, preview.state):
             fields[FORMER_STATE_FIELD] = canonical(preview.former_state)
+        if preview.state_parts:
+            fields[STATE_PARTS_FIELD] = canonical(dict(preview.state_parts))
         if preview.warning:
             fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
         if preview.is_provisional:

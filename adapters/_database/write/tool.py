@@ -15,6 +15,7 @@ from adapters._database.markers import Marker, Record
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
 from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked
+from adapters._database.preview.plan_state import for_plans
 from adapters._database.preview.prediction import Mode
 from adapters._database.preview.time_limit import explaining_timeout
 from adapters._database.rows import display
@@ -90,7 +91,7 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     if former := await former_forecast(call.client, call.args.statements, earlier, call.planned["written"]):
         shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
-        return shown
+        return for_plans(shown, found, earlier)
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
     suffix = lost.state_suffix
     return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix, warning=warning)

@@ -17,6 +17,7 @@ from execution.core._calls.check_fields import (
     OUTLOOK_FIELD,
     PREFIX,
     STATE_FIELD,
+    STATE_PARTS_FIELD,
     UNSEEN_FIELD,
     WARNING_FIELD,
 )
@@ -46,9 +47,8 @@ def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     if not is_provisional(signed):
         return same_finding(signed, real)
     if APPROVED_FIELD in signed.data:
-        return same_finding(signed, real) or any(
-            _completes_state(signed.data, real.data, field) for field in (APPROVED_FIELD, FORMER_STATE_FIELD)
-        )
+        fields = (APPROVED_FIELD, FORMER_STATE_FIELD, STATE_PARTS_FIELD)
+        return same_finding(signed, real) or any(_completes_state(signed.data, real.data, field) for field in fields)
     if is_high_risk or WARNING_FIELD in real.data or _loses_undo(signed.data, real.data):
         return False
     if signed.data.get(FOLLOWS_FIELD):
