@@ -44,4 +44,5 @@ def list_acts(
 def _act_row(act: dict[str, Any]) -> tuple[str, ...]:
     action = f"{act['verb']} (refused: {act['refused'].replace('_', ' ')})" if act["refused"] else act["verb"]
     signature = "valid" if act["signature"] == "holds" else act["signature"]
-    return act["at"], act["by"], signature, action, act["subject"], format_inline(act["what"])
+    details = act["what"]["details"] if list(act["what"]) == ["details"] else format_inline(act["what"])
+    return act["at"], act["by"], signature, action, act["subject"], details
