@@ -46,7 +46,7 @@ class Settings(BaseModel):
     reasons: tuple[str, ...] = Field(default=(), description="Why setup left a name out. Each is NAME: REASON.")
     schema_outline: str = Field(default="", description="Digests of names, by which setup recognizes a rename.")
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
-    mask_credentials: bool = Field(default=False, description="Mask settings and keys that are named like secrets.")
+    mask_credentials: bool = Field(default=False, description="Mask secrets in settings rows, documents and URLs.")
     unmasked_names: tuple[str, ...] = Field(default=(), description="The settings and keys that are not secrets.")
     settings_tables: tuple[str, ...] = Field(default=(), description="Each is TABLE.VALUE_COLUMN=NAME_COLUMN.")
     all_rows: bool = Field(default=False, description="Setup adds row security policies for the two logins.")

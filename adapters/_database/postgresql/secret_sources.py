@@ -32,6 +32,6 @@ class PostgresqlSecretSources(SecretSources):
             return Relations.of((await self.session.run(f"{_TABLES} AND NOT c.relispartition")).rows)
         return Relations.of((await self.session.run(_NAMED, [json.dumps(list(names))])).rows)
 
-    async def recover(self) -> None:
-        """Return to the savepoint with which every transaction starts."""
+    async def reset(self) -> None:
+        """Return to the savepoint with which every transaction starts. Notes on row security go by the locks."""
         await self.session.run("ROLLBACK TO SAVEPOINT remit_start")

@@ -70,8 +70,8 @@ class SecretSources(Part):
     async def relations(self, names: Collection[str] | None) -> Relations:
         """Describe whatever has one of these names, or else all tables."""
 
-    async def recover(self) -> None:
-        """Make the transaction usable after a failed query."""
+    async def reset(self) -> None:
+        """Release the locks of a query, and make the transaction usable if it has failed."""
 
 
 class SecretFinder:
@@ -247,9 +247,11 @@ async def _first_rows(
     )
     try:
         query = f"SELECT * FROM ({sized}) AS sized WHERE total <= {_TABLE_CHARS_MAX} LIMIT {limit}"
-        return (await sources.session.run(query)).rows
+        rows = (await sources.session.run(query)).rows
     except (Rejected, Unavailable) as error:
-        await sources.recover()
+        await sources.reset()
         if raises or isinstance(error, Unavailable) or error.code == "timeout":
             raise
         return []
+    await sources.reset()
+    return rows

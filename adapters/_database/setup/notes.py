@@ -44,14 +44,14 @@ def privacy_notes(settings: Settings, types: Types) -> list[str]:
 def _credentials_note(settings: Settings) -> str:
     if not settings.mask_credentials:
         return (
-            "Agents can read secrets in settings rows and inside JSON. To mask those that are named like secrets, "
+            "Agents can read secrets in settings rows and inside JSON. To mask them, "
             "set mask_credentials = true for this database in remit.toml, and run this again."
         )
     columns = name_list(entry.rpartition("=")[0] for entry in settings.settings_tables)
     rows = f", and in the rows of {columns}" if columns else ""
     return (
-        f"Values that are named like secrets are masked inside JSON and serialized text{rows}. A query that is "
-        "written to extract one can still get it. To prevent that, use --leave-out."
+        f"Secrets are masked inside documents and URLs{rows}. A query that "
+        "slices or encodes one can still get it. To prevent that, use --leave-out."
     )
 
 

@@ -189,3 +189,12 @@ async def test_the_sample_in_a_marker_has_no_digest_of_a_secret(lite):
         document = await Marker(session, done.call.key, done.call.saved).document()
     rows = [row for _, _, layout in document["layouts"] for row in layout["sample"].values()]
     assert [{name for name in row if row[name] == WITHHELD} for row in rows] == [{"value"}, {"title", "config"}]
+
+
+@pytest.mark.services
+async def test_a_settings_table_with_a_failing_or_filtering_policy_does_not_affect_other_reads(pg):
+    pg.sql(f"{SITE} ALTER TABLE site_settings ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON site_settings USING (true)")
+    for condition in ("id = 2", "id = current_setting('app.tenant')::integer"):
+        pg.sql(f"ALTER POLICY p ON site_settings USING ({condition})")
+        result = await query(pg.connect(**MASKING), "SELECT line FROM log")
+        assert result == {"columns": ["line"], "rows": [["admin"]]}
