@@ -93,6 +93,7 @@ class Installation:
         from execution.engine.worker import Worker
         from server._permissions.operators import ConfiguredOperators, approvers_of, known_operators
         from server._permissions.person_limits import PersonLimits
+        from server._permissions.size_limits import ConfiguredSizeLimits
 
         return Worker(
             store=self.store,
@@ -107,6 +108,7 @@ class Installation:
             incarnation=self.identity.incarnation,
             approvers=ConfiguredOperators(self.config, approvers_of),
             operators=ConfiguredOperators(self.config, known_operators),
+            size_limits=ConfiguredSizeLimits(self.config).current,
             limits_of=PersonLimits(self.config, self.store).of_command,
             bus=bus,
             pace=self.throttle(),

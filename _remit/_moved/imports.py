@@ -167,6 +167,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.console.consent": ("execution.core._principals:PERSON as OPERATOR",),
     "server.console.pages": (
+        "server.configuration.roles:ROLES",
         "execution.core._principals:PERSON as OPERATOR",
         "execution.store._commands.registry:PageCursor",
         "execution.store._fleet.workers:",

@@ -118,10 +118,12 @@ class Operations:
         signature: str,
         approvers: Approvers,
         after: str | None = None,
+        beside: Beside | None = None,
     ) -> Approval:
         """Record a signature over `approval_statement`. The request is approved once it has enough signatures.
 
         `after` is the call before this one in a selection. This one is held unless that call succeeds.
+        `beside` is committed with the approval.
         """
 
         def journal_approve(saga: SagaState, draft: UnitOfWork) -> None:
@@ -139,7 +141,7 @@ class Operations:
             body |= {"signature": signature} | ({"after": after} if after else {})
             draft.note(approval.command_id, FactType.APPROVED if enough else FactType.APPROVAL_SIGNED, body)
 
-        return (await self._commit_change(command_id, operator, journal_approve)).approvals[-1]
+        return (await self._commit_change(command_id, operator, journal_approve, beside)).approvals[-1]
 
     async def reject(
         self, command_id: str, *, operator: str, reason: str, because: RejectionReason = RejectionReason.OTHER

@@ -178,7 +178,8 @@ def _coverage_problem(drive: LeasedSaga, evidence: _Evidence, request: Approval)
     if approval_problem(signed, evidence.group, approvers) is not None:
         return "the plan's signatures are not valid"
     names = [name for name, _ in signed.given]
-    needed = max(approvers_needed(saga), drive.env.catalog.risk_minimum(saga.root).approvers_min)
+    asked = approvers_needed(replace(saga, approvals=(*saga.approvals, request)))
+    needed = max(asked, drive.env.catalog.risk_minimum(saga.root).approvers_min)
     if (
         len(names) < needed
         or is_proposer(saga, names)

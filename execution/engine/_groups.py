@@ -52,6 +52,7 @@ from execution.engine._group_preview import DAMAGED, CallRefusal, find_change, p
 from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
 from execution.engine._group_waits import Holdup, find_holdup
 from execution.engine._readiness import attach_observation
+from execution.engine._two_approvers import lacks_second_approver
 from execution.engine.gates import _may_preview_again, _retry_unread_gate
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import approval_problem, is_withdrawn
@@ -133,6 +134,8 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
     approval, env = drive.saga.approval_pending_or_given(), drive.env
     assert approval is not None, "the gate runs only with an approval"
     why = approval_problem(approval, drive.saga, env.approvers)
+    if why is None and await lacks_second_approver(drive, approval):
+        why = "too_few"
     if why is None and approval.expires_at_ms <= env.clock.now_ms():
         why = "expired"
     if why is None and await env.store.hot(partial(is_withdrawn, approval=approval)):

@@ -57,6 +57,7 @@ from execution.core.unit_of_work import Authorization, UnitOfWork
 from execution.engine._group_approval import verify_group_approval
 from execution.engine._revisions import void_if_revised
 from execution.engine._turns import Turn, TurnLost, check_turn, yield_turn
+from execution.engine._two_approvers import check_second_approver
 from execution.engine._write_limits import OutsideAccess, command_limit_problem
 from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.gates import check_approval_not_withdrawn, handle_fence_refusal
@@ -295,6 +296,7 @@ async def _commit_attempt_before_sending(
 ) -> None:
     """Commit the attempt. If the commit's own outcome is unknown, send nothing and record that."""
     await check_approval_not_withdrawn(drive, attempt.command_id)
+    await check_second_approver(drive, attempt.command_id)
     by_rule, guard = await (verify_group_approval if link_of(drive.saga.root) else verify_rule_approval)(drive)
     checks = drive.context(attempt.command_id).receipts.values()
     excess = await command_limit_problem(drive.env, drive.saga.root, checks)

@@ -35,11 +35,13 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_approval import approve_by_group
 from execution.engine._restored_state import ask_person
 from execution.engine._revisions import read_revision
+from execution.engine._two_approvers import reason_for_two
 from execution.engine._write_limits import OutsideAccess, preview_limit_finding
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.rule_approval import request_approval
 from execution.policy._schedules import signed_terms
+from execution.policy._size_limits import REASON_FIELD
 from execution.policy._write_limits import OUTSIDE_ACCESS
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn
 from execution.store._commands import artifacts
@@ -185,13 +187,15 @@ async def _create_approval_request(drive: LeasedSaga, command_id: str) -> Next:
     _report_read_to_throttle(drive, command_id, subject)
     await _store_attached_texts(drive, subject)
     subject |= {"revision": revision} if revision else {}
+    why_two = await reason_for_two(drive, subject)
     if SEALED in drive.plan:
         subject, sealed = split_off_erasable_subject(drive.saga, subject, gate.planned(drive.plan))
         await drive.commit(lambda draft: draft.attach_sealed(command_id, sealed), fold=False)
+    subject |= {REASON_FIELD: why_two} if why_two else {}
     request = _new_request(drive, command_id, subject, digest)
     if link_of(drive.saga.root) is not None:
         return await approve_by_group(drive, request, _record_request)
-    if gate.covers and not is_group(drive.saga.root):
+    if gate.covers and not is_group(drive.saga.root) and not why_two:
         return await request_approval(drive, request, _record_request)
     return await ask_person(drive, request, _record_request)
 
@@ -205,13 +209,14 @@ async def _store_attached_texts(drive: LeasedSaga, subject: dict[str, Any]) -> N
 
 def _new_request(drive: LeasedSaga, command_id: str, subject: Mapping[str, Any], digest: str) -> Approval:
     root, now_ms = drive.saga.root, drive.env.clock.now_ms()
+    by_size = 2 if REASON_FIELD in subject else 1
     text = canonical(
         {
             **subject,
             **signed_terms(root),
             "command_id": root.command_id,
             "request_digest": digest,
-            "approvals": max(approvers_needed(drive.saga), drive.env.catalog.risk_minimum(root).approvers_min),
+            "approvals": max(approvers_needed(drive.saga), drive.env.catalog.risk_minimum(root).approvers_min, by_size),
             "plan_hash": plan_hash(root),
             "policy_hash": drive.env.catalog.policy_hash(root),
         }

@@ -32,6 +32,7 @@ from execution.engine.observer import step_context
 from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.throttle import Throttle
+from execution.policy._size_limits import SizeLimit
 from execution.policy._write_limits import LimitsSource, no_limits
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache
@@ -84,6 +85,8 @@ class WorkerContext:
     limits_of: LimitsSource = no_limits
     late_responses: set[asyncio.Task[None]] = field(default_factory=set)
     wake: Callable[[DueSaga], None] = lambda due: None
+    size_limits: Callable[[], Mapping[str, SizeLimit]] = dict
+    """Returns what one person may currently approve, by system."""
     last_rules: dict[str, list[str]] = field(default_factory=dict)
     """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -28,6 +28,7 @@ from execution.engine.performer import Performer
 from execution.engine.quarantine import NeedsIsolation
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.throttle import Throttle
+from execution.policy._size_limits import SizeLimit
 from execution.policy._write_limits import LimitsSource, no_limits
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
@@ -80,6 +81,7 @@ class Worker:
         bus: Bus | None = None,
         pace: Throttle | None = None,
         signals: Signals | None = None,
+        size_limits: Callable[[], Mapping[str, SizeLimit]] = dict,
         limits_of: LimitsSource = no_limits,
     ) -> None:
         self._settings = settings
@@ -115,6 +117,7 @@ class Worker:
             signals=signals or Signals(),
             limits_of=limits_of,
             wake=self.wake,
+            size_limits=size_limits,
         )
 
     @property

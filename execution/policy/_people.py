@@ -40,6 +40,7 @@ class Approver:
     systems: tuple[str, ...] | None = None
     confirmed_access: frozenset[tuple[str, str]] = frozenset()
     has_ended: bool = False
+    has_emergency_access: bool = False
 
     def has_signed(self, message: bytes, signature: str) -> bool:
         """Whether their key or one of their passkeys signed the message, which includes its domain prefix."""
@@ -87,9 +88,14 @@ def systems_of(root: Command) -> set[str]:
     return {system_of(definition, site) for definition, site in _definitions_and_sites(root)}
 
 
+def is_built_in(definition_name: str) -> bool:
+    """Whether it publishes or provisions, as opposed to calling a tool or a custom intent."""
+    return definition_name in _BUILT_IN_INTENTS
+
+
 def system_of(definition_name: str, site: str) -> str:
     """Return the system that a command of this definition changes."""
-    return site if definition_name in _BUILT_IN_INTENTS else _intent_of(definition_name).partition(".")[0]
+    return site if is_built_in(definition_name) else _intent_of(definition_name).partition(".")[0]
 
 
 def _definitions_and_sites(root: Command) -> set[tuple[str, str]]:

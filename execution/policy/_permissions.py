@@ -1,7 +1,8 @@
 """Answers "may this person do this?" for the console, the command line and the workers.
 
 A person needs a role that allows the action, and limits that include its target. On a shared server, nobody permits
-a write that they asked for, unless all of its systems allow self-approval. Signatures are verified elsewhere.
+a write that they asked for, unless all of its systems allow self-approval or they use emergency access. Signatures are
+verified elsewhere.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from execution.policy._people import (
 ROLE_MISSING: Final = "role_missing"
 OUTSIDE_LIMITS: Final = "outside_limits"
 ACCESS_ENDED: Final = "access_ended"
+NO_EMERGENCY_ACCESS: Final = "no_emergency_access"
 SIGNED_ACCESS: Final = "signed_access"
 OWN_CHANGE: Final = frozenset({"own_agent", "own_undo", "own_repeat", SIGNED_ACCESS})
 """The refusals of someone who had a part in asking for the write."""
@@ -45,6 +47,8 @@ class Action(StrEnum):
     READ = "read"
     APPROVE = "approve"
     """Approve, directly or by signing a rule."""
+    APPROVE_IN_EMERGENCY = "approve in an emergency"
+    """Approve, also what they asked for themselves."""
     REJECT = "reject"
     """Reject a proposal, or withdraw an approval."""
     RULE = "rule"
@@ -75,10 +79,12 @@ def refusal(people: Approvers, name: str, action: Action, target: Command | Plac
         case Action.READ:
             owner = target.person if isinstance(target, Place) else person_of(target)
             return None if reads_everything(person) or PERSON + owner == name else _decision_refusal(person, target)
-        case Action.APPROVE if isinstance(target, Command) and "approve" in person.may:
-            return approver_refusal(people, name, target)
+        case Action.APPROVE | Action.APPROVE_IN_EMERGENCY if isinstance(target, Command) and "approve" in person.may:
+            return approver_refusal(people, name, target, is_emergency=action is Action.APPROVE_IN_EMERGENCY)
         case Action.APPROVE | Action.REJECT:
             return _decision_refusal(person, target)
+        case Action.APPROVE_IN_EMERGENCY:
+            return ROLE_MISSING
         case Action.RULE_TO_WRITE if isinstance(target, Command) and "review rule" in person.may:
             return ownership_refusal(people, name, target)
         case Action.RULE | Action.RULE_TO_WRITE:
@@ -91,7 +97,7 @@ def refusal(people: Approvers, name: str, action: Action, target: Command | Plac
             assert_never(action)
 
 
-def approver_refusal(approvers: Approvers, name: str, root: Command) -> str | None:
+def approver_refusal(approvers: Approvers, name: str, root: Command, *, is_emergency: bool = False) -> str | None:
     """Like `refusal` for an approval, among people who are known to have the approve role."""
     approver = approvers.get(name)
     if is_in_chain(names_and_aliases(name, approvers), barred_chain(root)):
@@ -100,7 +106,10 @@ def approver_refusal(approvers: Approvers, name: str, root: Command) -> str | No
         return "unknown_approver"
     if approver.has_ended:
         return ACCESS_ENDED
-    return ownership_refusal(approvers, name, root) or (None if approver.covers_command(root) else OUTSIDE_LIMITS)
+    if is_emergency and not approver.has_emergency_access:
+        return NO_EMERGENCY_ACCESS
+    own = None if is_emergency else ownership_refusal(approvers, name, root)
+    return own or (None if approver.covers_command(root) else OUTSIDE_LIMITS)
 
 
 def ownership_refusal(people: Approvers, name: str, root: Command) -> str | None:
@@ -127,6 +136,15 @@ def ruling_action(root: Command, review: Review, verdict: str | None) -> Action:
     """Classify a ruling. `continue` only acknowledges a finding if its command has ended."""
     acknowledges = verdict == Verdict.CONTINUE and review.kind in FINDINGS and root.is_terminal
     return Action.RULE if acknowledges or verdict in (Verdict.PRESENT, Verdict.ABANDON) else Action.RULE_TO_WRITE
+
+
+def emergency_review_refusal(people: Approvers, name: str, approver: str, root: Command | None) -> str | None:
+    """Return why the person may not review that approver's emergency approval. An archived command is None."""
+    if name not in people or is_same_person(name, approver, people):
+        return ROLE_MISSING
+    if reads_everything(people[name]):
+        return None
+    return OUTSIDE_LIMITS if root is None else refusal(people, name, Action.REJECT, root)
 
 
 def reads_everything(person: Approver) -> bool:

@@ -26,6 +26,7 @@ from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import FactType, canonical
 from execution.core.states import ApprovalState, EffectClass
 from execution.core.unit_of_work import Fence
+from execution.policy._emergency import split_signature
 from execution.policy._people import Approver as Approver
 from execution.policy._people import Approvers as Approvers
 from execution.policy._people import delegation_chain, is_in_chain, names_and_aliases
@@ -42,7 +43,7 @@ from execution.store.errors import FenceRefusalReason, FenceRefused
 _LOG: Final = logging.getLogger("remit.approvers")
 
 
-def approval_statement(approval: Approval, approver: str) -> bytes:
+def approval_statement(approval: Approval, approver: str, *, emergency_reason: str = "") -> bytes:
     """Build the statement an approver signs. It binds the approver, hash, command and expiry, for one use."""
     body = {
         "approval_id": approval.approval_id,
@@ -51,6 +52,7 @@ def approval_statement(approval: Approval, approver: str) -> bytes:
         "request_digest": approval.request_digest,
         "expires_at_ms": approval.expires_at_ms,
         "approver": approver,
+        **({"emergency_reason": emergency_reason} if emergency_reason else {}),
     }
     return canonical(body).encode()
 
@@ -140,11 +142,12 @@ def add_signature(approval: Approval, yes: ApproverSignature, saga: SagaState, a
 
 def _approver_problem(approval: Approval, yes: ApproverSignature, saga: SagaState, approvers: Approvers) -> str | None:
     """Return why this person's approval is invalid, or None."""
-    name, signature = yes
-    why = approver_refusal(approvers, name, saga.root)
+    name, (reason, signature) = yes[0], split_signature(yes[1])
+    why = approver_refusal(approvers, name, saga.root, is_emergency=bool(reason))
     if why not in (None, OUTSIDE_LIMITS):
         return why
-    is_signed = approvers[name].has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature)
+    statement = approval_statement(approval, name, emergency_reason=reason)
+    is_signed = approvers[name].has_signed(APPROVAL_DOMAIN + statement, signature)
     return why if is_signed else "bad_signature"
 
 

@@ -20,9 +20,13 @@ from execution.core._plans.groups import is_group
 from execution.core._principals import PERSON
 from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState
+from execution.policy._emergency import split_signature
 from execution.policy._permissions import OWN_CHANGE
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView, CommandView
+from execution.store._access import changes
+from execution.store._approvals import emergencies
+from execution.store.connection import Connection
 from execution.views._groups import load_group
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views.deadline import approve_by_ms
@@ -179,7 +183,8 @@ async def approve(
         fix = f"Add [operator.{name}] with the public key to remit.toml, or use a configured operator's key."
         raise CommandFailed("unknown_operator", f"No operator {name} is configured.", fix, ExitCode.AUTH)
     check_role(settings, name, OperatorVerb.APPROVE)
-    _check_key_approves(settings, name, signature)
+    reason, own_signature = split_signature(signature)
+    _check_key_approves(settings, name, own_signature)
     try:
         async with explain_refusals():
             decided = await at.operations().approve(
@@ -189,6 +194,7 @@ async def approve(
                 signature=signature,
                 approvers=approvers_of(settings),
                 after=after,
+                beside=partial(_record_emergency, at, shown.approval.root_id, name, reason) if reason else None,
             )
     except CommandFailed as error:
         if error.code in OWN_CHANGE:
@@ -197,3 +203,22 @@ async def approve(
             error.fix = whom_to_ask(settings, shown.saga)
         raise
     return approval_view(replace(shown.saga, approvals=(decided,)))
+
+
+def _record_emergency(at: Installation, root_id: str, name: str, reason: str, conn: Connection) -> None:
+    """Open the colleague's review, and add the approval to the audit trail."""
+    act_id, now_ms = at.ids.new("act"), at.clock.now_ms()
+    emergency = emergencies.EmergencyApproval(
+        emergency_id=act_id, root_id=root_id, person=name, reason=reason, at_ms=now_ms
+    )
+    emergencies.add(conn, emergency)
+    change = changes.AccessChange(
+        change_id=act_id,
+        by=PERSON + name,
+        action="emergency approve",
+        subject=name,
+        details=f"approved their own command {root_id}",
+        reason=reason,
+        at_ms=now_ms,
+    )
+    changes.record(conn, change)

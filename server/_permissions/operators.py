@@ -258,6 +258,7 @@ def rights_of(settings: Settings, name: str) -> Approver:
         sites=section.sites,
         self_approval=settings.team.self_approval if settings.team.is_shared else None,
         use_systems=section.use_systems,
+        has_emergency_access=section.emergency,
         systems=section.systems,
         has_ended=section.is_locked_out,
     )

@@ -23,6 +23,7 @@ from server.exits import CommandFailed, ExitCode
 _CAUSES: Final = {
     "unknown_operator": "you are not a configured operator",
     ACCESS_ENDED: "your access has ended",
+    "no_emergency_access": "you do not have emergency access",
     ROLE_MISSING: "your roles do not allow this",
     OUTSIDE_LIMITS: "this is outside your systems",
     "own_agent": "this is your own agent's change",
@@ -52,7 +53,7 @@ def require(settings: Settings, name: str, action: Action, root: Command) -> Non
     """Raise CommandFailed, with the names of those who may, unless the operator may do this."""
     if (code := refusal_of(settings, name, action, root)) is None:
         return
-    others = who_may(settings, action, root)
+    others = who_may(settings, Action.APPROVE if action is Action.APPROVE_IN_EMERGENCY else action, root)
     cause, fix = _CAUSES.get(code, code.replace("_", " ")), f"Ask {' or '.join(others)}." if others else ""
     if code in OWN_CHANGE and action is Action.RULE_TO_WRITE:
         cause += ", so a ruling that lets it be sent needs a colleague with the repair role"

@@ -12,6 +12,17 @@ DAILY_FOLDER: Final = "backups/daily"
 URL_PATTERN: Final = r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$"
 
 
+class TwoApproversSection(ConfigSection):
+    """The changes that need two approvers. Any one condition is enough, and a plan's calls count together."""
+
+    rows: int | None = Field(default=None, ge=0)
+    """Changes that write more than this many rows or objects."""
+    deleted_rows: int | None = Field(default=None, ge=0)
+    """Changes that delete more than this many rows or objects. 0 means every deletion."""
+    irreversible: bool = False
+    """Changes that Remit cannot undo."""
+
+
 class TeamSection(ConfigSection):
     """A server that several people share. `remit up --url` writes this section."""
 
@@ -23,6 +34,8 @@ class TeamSection(ConfigSection):
     """Port on which `remit up` accepts the proxy's requests."""
     self_approval: tuple[str, ...] = ()
     """Systems on which people may approve their own agents' changes."""
+    two_approvers: dict[str, TwoApproversSection] = Field(default_factory=dict)
+    """The changes that need two approvers, by system or `*` for all. `remit people two-approvers` writes them."""
     rules: Literal["all", "short", "none"] = "short"
     """Approval rules that may apply to people's agents. `short` ones name the agent and last at most an hour."""
     backup_folder: str = Field(default=DAILY_FOLDER, min_length=1)

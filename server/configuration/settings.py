@@ -201,6 +201,8 @@ class OperatorSection(ConfigSection):
     """Let this person's agents change only these tables, each as `SYSTEM:TABLE`. `SYSTEM:*` is a whole system."""
     until: EndTime | None = None
     """When the person loses all roles, such as `2030-01-31T18:00:00Z`."""
+    emergency: bool = False
+    """Let this approver approve their own changes in the console, with a reason that a colleague reviews."""
     confirmed_access: tuple[str, ...] = ()
     """Decisions that someone else signed for this person's agents, and that this person confirmed in the console."""
     sso: LinkSection | None = None

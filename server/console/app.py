@@ -28,7 +28,7 @@ from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
 from server.console import _pictures, _rejections, pages, signing
 from server.console._access import AccessPages
-from server.console._approvals import export, queue
+from server.console._approvals import emergency, export, queue
 from server.console._approvals.all_changes import all_changes_csv, all_changes_page
 from server.console._approvals.own_proposals import confirm_agent, withdraw_proposal
 from server.console._approvals.pending import load_attention
@@ -124,8 +124,7 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/queue", door.guard_page(inbox_page), methods=["GET"]),
         Route("/queue", door.guard_form(queue.approve_selection), methods=["POST"]),
         Route("/undo/{command_id}", door.guard_form(request_undo), methods=["POST"]),
-        Route("/withdrawals/{command_id}", door.guard_form(withdraw_proposal), methods=["POST"]),
-        Route("/approvals/{command_id}/agent", door.guard_form(confirm_agent), methods=["POST"]),
+        *_own_change_routes(door),
         Route("/rejections", door.guard_form(_rejections.prepare_rejections), methods=["POST"]),
         Route("/rejections/{act_id}", door.guard_page(_rejections.rejections_page), methods=["GET"]),
         Route("/rejections/{act_id}", door.guard_form(_rejections.reject_selection), methods=["POST"]),
@@ -178,6 +177,16 @@ def _sso_routes(door: SessionGuard) -> list[Route]:
         Route("/sso/passkey", door.sign_on, methods=["GET", "POST"]),
         Route("/passkeys/link", door.guard_page(lambda visit: door.sso.continue_link(visit)), methods=["GET"]),
         Route("/passkeys/link", door.guard_form(lambda *sent: door.sso.begin_link(*sent)), methods=["POST"]),
+    ]
+
+
+def _own_change_routes(door: SessionGuard) -> list[Route]:
+    return [
+        Route("/withdrawals/{command_id}", door.guard_form(withdraw_proposal), methods=["POST"]),
+        Route("/approvals/{command_id}/agent", door.guard_form(confirm_agent), methods=["POST"]),
+        Route("/approvals/{command_id}/emergency", door.guard_form(emergency.prepare_emergency), methods=["POST"]),
+        Route("/approvals/{command_id}/emergency", door.guard_page(emergency.emergency_page), methods=["GET"]),
+        Route("/emergencies/{emergency_id}", door.guard_form(emergency.review_emergency), methods=["POST"]),
     ]
 
 

@@ -45,8 +45,9 @@ from server._permissions.approving import possible_approvers
 from server._permissions.operators import approvers_for
 from server._repair.apply_act import freeze_scopes
 from server._rules.similar_calls import similar_calls
-from server.configuration.roles import ROLES, OperatorVerb
+from server.configuration.roles import OperatorVerb
 from server.console import signing
+from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
 from server.console._approvals.pending import load_attention
@@ -149,6 +150,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
         stored=await stored_values(visit.at, saga),
+        emergencies=await visit.at.store.read(lambda conn: list_emergencies(visit, conn, saga.root.command_id)),
         view=view,
         saga=saga,
         approvers=_offered_approvers(visit, saga),
@@ -374,8 +376,7 @@ async def _is_withdrawable(visit: OperatorRequest, root: Command) -> bool:
 
 def _allowed_actions(visit: OperatorRequest) -> frozenset[OperatorVerb]:
     """Return the actions this operator's roles allow."""
-    roles = visit.at.config.settings.operator[visit.operator].roles
-    return frozenset(verb for verb, role in ROLES.items() if role in roles)
+    return visit.verbs
 
 
 Page = Callable[[OperatorRequest], Awaitable[Response]]

@@ -52,6 +52,8 @@ class ConsoleSession:
     selection: list[str] = field(default_factory=list)
     account_id: str | None = None
     may_link: bool = False
+    emergency: tuple[str, str] = ("", "")
+    """The approval request and the reason of an emergency approval that awaits its signature."""
 
     @property
     def link_statement(self) -> bytes:

@@ -17,9 +17,11 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
+from execution.admin.operations import REASON_CHARS_MAX
 from execution.core._principals import PERSON
 from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
+from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
 from execution.views._cancellation import describe_cancellation
 from execution.views.review_case import load_review_case
@@ -28,7 +30,7 @@ from server._access.signing import next_act_time_ms, unsigned_act
 from server._approvals import approvals
 from server._history.lookup import find_review, find_status
 from server._permissions.operators import named_operator
-from server._repair.apply_act import apply_signed_act, start_withdrawal
+from server._repair.apply_act import apply_signed_act, check_ruling, start_withdrawal
 from server.configuration.roles import OperatorVerb
 from server.console._approvals.queue import next_page
 from server.console._erasure import erase_signed
@@ -134,6 +136,8 @@ async def prepare_action(visit: OperatorRequest, form: Mapping[str, str]) -> str
         form = {**form, "reason": form.get("reason", "").strip() or NO_REASON}
     what = {name: _parse_action_field(visit, name, form.get(name, "").strip()) for name in OFFERED[verb].takes}
     act = await unsigned_act(visit.at, visit.operator, verb, form.get("subject", ""), **what)
+    if verb is OperatorVerb.REVIEW_RULE:
+        await check_ruling(visit.at, act.by, act.subject, what["verdict"])
     visit.session.store_unsigned_act(act)
     return f"/sign/{act.act_id}"
 
@@ -233,6 +237,8 @@ async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
         fix = f"type {shown.confirmation} to confirm" if shown.confirmation else "reload the page and try again"
         raise CommandFailed("not_confirmed", f"Nothing was approved: {fix}.")
     signature = form.get("signature", "")
+    if reason := form.get("emergency", "")[:REASON_CHARS_MAX]:
+        signature = emergency_signature(reason, signature)
     decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
     waiting = [] if decided.is_complete else [f"{decided.progress}: another operator must also approve."]
     waiting += await approvals.remaining_blockers(visit.at, shown)

@@ -40,6 +40,7 @@ from server.installation import Installation
 from server.jobs import schedule
 from server.jobs._access_watch import AccessWatch
 from server.jobs._bot_reminders import bot_alerts
+from server.jobs._emergencies import emergency_alerts
 from server.jobs._loosening import ModeWatch, loosening_alerts
 from server.jobs._pending_groups import ALIKE_SHOWN, suggested_command
 from server.jobs.outages import outage_alerts
@@ -108,6 +109,7 @@ async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     found = [await _claim_alert(at, each, now_ms) for each in due]
     found += await outage_alerts(at.store, at.catalog, now_ms)
     found += await loosening_alerts(at)
+    found += await emergency_alerts(at)
     found += await bot_alerts(at, now_ms)
     return tuple(alert for alert in found if alert is not None)
 

@@ -4,7 +4,18 @@ from __future__ import annotations
 
 import typer
 
-from server.cli._people import change, confirm, confirm_restore, invite, ls, remove, rules, self_approval
+from server.cli._people import (
+    change,
+    confirm,
+    confirm_restore,
+    emergency,
+    invite,
+    ls,
+    remove,
+    rules,
+    self_approval,
+    two_approvers,
+)
 from server.cli.help_text import new_command_group
 
 people = new_command_group("Invite and manage the people on a shared server.")
@@ -16,6 +27,8 @@ people.command("rules")(rules.rules)
 people.command("ls")(ls.ls)
 people.command("remove")(remove.remove)
 people.command("self-approval")(self_approval.self_approval)
+people.command("two-approvers")(two_approvers.two_approvers)
+people.command("emergency")(emergency.emergency)
 
 
 def register(app: typer.Typer) -> None:

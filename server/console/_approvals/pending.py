@@ -21,6 +21,7 @@ from execution.store.connection import Connection
 from server._permissions.approving import possible_approvers
 from server._permissions.operators import approvers_for
 from server.configuration.roles import OperatorVerb
+from server.console._approvals.emergency import ListedEmergency, list_emergencies
 from server.console.rendering import OperatorRequest
 from server.jobs.digest import ALIKE_SHOWN
 
@@ -48,6 +49,7 @@ class Attention:
     stalled: list[str]
     for_others: int
     own: Sequence[str] = ()
+    emergencies: Sequence[ListedEmergency] = ()
 
     @property
     def command_ids(self) -> list[str]:
@@ -59,7 +61,7 @@ class Attention:
     def count(self) -> int:
         """The number of items."""
         lists: tuple[Sized, ...] = (self.proposals, self.reviews, self.failed, self.unknown, self.held, self.stalled)
-        return sum(map(len, lists)) + self.more_reviews
+        return sum(map(len, lists)) + self.more_reviews + sum(each.can_review for each in self.emergencies)
 
 
 def cleared_cookie_name(visit: OperatorRequest) -> str:
@@ -118,6 +120,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         failed=unlisted([root.command_id for root in failed if root and link_of(root) is None]),  # its plan is listed
         for_others=for_others if visit.viewer.sees_all else 0,
         own=own,
+        emergencies=list_emergencies(visit, conn),
     )
 
 

@@ -62,7 +62,7 @@ async def test_the_pages_fit_and_are_accessible_and_the_proposal_can_be_withdraw
                 await window.picture(tmp_path / f"{name}-{width}.png", width, height)
                 assert await window.run(CUT_BUTTONS) == []
                 assert await window.accessibility_faults() == []
-        await window.click(".decide button")
+        await window.click(".decide button.danger")
         await window.find(".told")
     assert (await agent.ended(status))["done"]
     assert team.names() == ["a", "b", "c"]
