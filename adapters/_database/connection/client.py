@@ -43,9 +43,9 @@ class Database:
             yield session
 
     @asynccontextmanager
-    async def reading_hidden(self) -> AsyncIterator[Session]:
-        """Open a read-only transaction that sees left-out columns and markers. Run no statement of an agent in it."""
-        async with self._privileged() as session:
+    async def reading_hidden(self, timeout_s: float | None = None) -> AsyncIterator[Session]:
+        """Open a read-only transaction that sees left-out columns and markers. Run no unchecked statement in it."""
+        async with self._privileged(timeout_s) as session:
             await session.read_everything()
             yield session
 
@@ -54,9 +54,9 @@ class Database:
         await self._reader.dispose()
         await self._writer.dispose()
 
-    def _privileged(self) -> AbstractAsyncContextManager[Session]:
+    def _privileged(self, timeout_s: float | None = None) -> AbstractAsyncContextManager[Session]:
         """Without logins, Remit itself limits the reader, and can lift those limits."""
-        return self.writing() if Session.of(self.settings.kind).has_logins else self.reading()
+        return self.writing(timeout_s) if Session.of(self.settings.kind).has_logins else self.reading(timeout_s)
 
     @asynccontextmanager
     async def _transaction(self, timeout_s: float, *, is_writer: bool) -> AsyncIterator[Session]:

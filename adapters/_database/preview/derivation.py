@@ -13,11 +13,11 @@ from typing import Any, Final
 
 from adapters._database.preview.indirect_reads import IndirectReads
 from adapters._database.preview.screening import Screened, require_assignable, writable_column
-from adapters._database.privacy.refusals import is_unreadable, why_unreadable
 from adapters._database.privacy.screening import require_screened
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.changes import LEFT_OUT, Identifier, Row, RowChange, Unknown, Value
 from adapters._database.rows.dialect import SEQUENCE_FUNCTIONS, Misfit
+from adapters._database.rows.refusals import is_unreadable, why_unreadable
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Assignment, OnConflict

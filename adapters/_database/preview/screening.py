@@ -10,8 +10,8 @@ from typing import ClassVar
 
 from adapters._database.parts import Part
 from adapters._database.privacy.masks import refuse_pseudonyms
-from adapters._database.privacy.refusals import why_unreadable
 from adapters._database.rows.catalog import Column, Name, Table
+from adapters._database.rows.refusals import why_unreadable
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import Settings
 from adapters._database.statement.clauses import Malformed, Statement

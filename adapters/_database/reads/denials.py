@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from adapters._database.connection.client import Database
-from adapters._database.privacy.refusals import is_unreadable, why_unreadable
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.refusals import is_unreadable, why_unreadable
 from adapters._database.rows.source import open_catalog
 from adapters._database.settings import Settings
 from adapters._database.statement.text import Fragment, fold, tokenize
@@ -20,10 +20,16 @@ _PROHIBITED: Final = re.compile(r"access to (?:main\.)?(.+)\.(.+) is prohibited"
 """It names the column behind a view."""
 _BEFORE_ALL_COLUMNS: Final = ("select", "distinct", "all", ",", ".")
 _NAME_THE_COLUMNS: Final = "Name the columns that you need instead of * or a whole row; the schema tool lists them."
+_TEST_FOR_NULL: Final = (
+    "A plain SELECT on tables, without views, comments or uncommon functions, can test it with IS NULL or IS NOT NULL."
+)
 
 
-async def explain_denial(database: Database, sql: str, message: str) -> str:
-    """Return sentences about what the statement may not read. They are empty if the catalog does not tell."""
+async def explain_denial(database: Database, sql: str, message: str, *, is_certain: bool) -> str:
+    """Return sentences about what the statement may not read. They are empty if the catalog does not tell.
+
+    Unless it is certain that the statement was denied, only the columns that it names are explained.
+    """
     try:
         text = tokenize(sql, database.settings.kind)
         names = text.qualified_names()
@@ -36,14 +42,19 @@ async def explain_denial(database: Database, sql: str, message: str) -> str:
             tables = [await catalog.table(session, name) for name in sorted(own)]
     except (Rejected, Unavailable):
         return ""
-    return _explanation(database.settings, tables, {name.lower() for _, name in names}, text)
+    return _explanation(database.settings, tables, {name.lower() for _, name in names}, text, is_certain=is_certain)
 
 
-def _explanation(settings: Settings, tables: Sequence[Table], names: set[str], text: Fragment) -> str:
+def _explanation(
+    settings: Settings, tables: Sequence[Table], names: set[str], text: Fragment, *, is_certain: bool
+) -> str:
     """Blame what the statement names. Without that, it reaches the columns through `*` or a whole row."""
     closed = [table for table in tables if is_unreadable(settings, table)]
     hidden = [(table, column) for table in tables if table not in closed for column in table.hidden]
+    hidden = [(table, column) for table, column in hidden if is_certain or not table.columns[column].is_masked]
     named = [(table, "") for table in closed] + [each for each in hidden if each[1].lower() in names]
+    if not (named or is_certain):
+        return ""
     blamed = named or hidden
     sentences = [why_unreadable(settings, table, column) for table, column in blamed[:_EXPLAINED_MAX]]
     if len(blamed) > _EXPLAINED_MAX:
@@ -51,7 +62,15 @@ def _explanation(settings: Settings, tables: Sequence[Table], names: set[str], t
     has_left_out = any(settings.hides(table.schema, table.name, column) for table, column in hidden)
     if has_left_out and not closed and (not named or selects_all_columns(text)):
         sentences.append(_NAME_THE_COLUMNS)
+    if any(column and can_test_for_null(settings, table, column) for table, column in named):
+        sentences.append(_TEST_FOR_NULL)
     return " ".join(sentences)
+
+
+def can_test_for_null(settings: Settings, table: Table, column: str) -> bool:
+    """Return False if setup has not seen the hidden column, the allow list lacks it, or row security applies."""
+    name = (table.schema, table.name, column)
+    return settings.leaves_out(*name) and settings.allows(*name) and not table.is_filtered
 
 
 def selects_all_columns(text: Fragment) -> bool:

@@ -15,6 +15,7 @@ from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.reads.denials import explain_denial
 from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
+from adapters._database.reads.null_tests import read_with_null_tests
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
 from adapters._database.reads.results import Result, with_notes
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
@@ -24,6 +25,7 @@ from remit import Call, Read, Rejected
 
 _SQL_CHARS_MAX: Final = 100_000
 _QUERY_STARTS: Final = ("select", "values", "table", "(", "with", "show")
+_NO_LEFT_OUT: Final = "Left-out columns cannot be read."
 _MASKED: Final = (
     "Masked: {}. Each value is a text pseudonym. Equal values have equal pseudonyms, so joins and groups work, but a "
     "real value or a pattern matches nothing."
@@ -51,18 +53,31 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
             return await reader.explain_write(explain)
         known = KnownSecrets(finder_of(database).known)
         masker = finder_of(database).masker(known)
-        async with database.reading() as session:
-            await finder_of(database).learn(session, sql, known)
-            with without_secret_values(masker), without_setting_values(database.settings, sql):
-                result = await _read(reader, session, explain.statement if explain else sql, explain)
+        with without_secret_values(masker), without_setting_values(database.settings, sql):
+            result = await _result(reader, sql, explain, known)
         if masker:
             return await without_credentials(result, sql, database.settings, masker, is_plan=explain is not None)
         return result
     except Rejected as error:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)
-        if not advice and _is_denial(error):
-            advice = await explain_denial(database, sql, error.message)
+        if not advice and _may_use_left_out(error):
+            advice = await explain_denial(database, sql, error.message, is_certain=_is_denial(error))
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
+
+
+async def _result(reader: Reader, sql: str, explain: Explain | None, known: KnownSecrets) -> Result:
+    """Run a query as the reader. If it is denied, it may only be asking whether a left-out column is NULL."""
+    async with reader.database.reading() as session:
+        await finder_of(reader.database).learn(session, sql, known)
+        try:
+            return await _read(reader, session, explain.statement if explain else sql, explain)
+        except Rejected as error:
+            if explain or not _may_use_left_out(error):
+                raise
+            denial = error
+    if result := await read_with_null_tests(reader, sql):
+        return result
+    raise denial
 
 
 async def _read(reader: Reader, session: Session, sql: str, explain: Explain | None) -> Result:
@@ -79,7 +94,12 @@ async def _read(reader: Reader, session: Session, sql: str, explain: Explain | N
     except Rejected as error:
         if error.code not in ("invalid_sql", "invalid_value"):
             raise
-        raise Rejected(error.code, f"{error.message} Left-out columns cannot be read. {note}") from None
+        raise Rejected(error.code, f"{error.message} {_NO_LEFT_OUT} {note}") from None
+
+
+def _may_use_left_out(error: Rejected) -> bool:
+    """Beside pseudonyms, a left-out column seems not to exist."""
+    return _is_denial(error) or _NO_LEFT_OUT in error.message
 
 
 def _is_denial(error: Rejected) -> bool:

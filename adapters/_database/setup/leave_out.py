@@ -44,7 +44,7 @@ def with_implied(
     relations: Sequence[Relation],
     flow: DataFlow,
     request: Request,
-    secrets: Mapping[ColumnName, str],
+    sampled: Mapping[ColumnName, str],
 ) -> Settings:
     """Leave out the columns that look secret or hold secrets, and whatever would reveal something that is left out."""
     tables = [each for each in relations if each.is_offered]
@@ -56,7 +56,7 @@ def with_implied(
     while True:
         found: dict[_Name, str] = dict.fromkeys(flow.copies(settings), "may hold a copy of something that is left out")
         found.update(each for table in tables for each in _implied(settings, table, flow.types))
-        found.update(secrets.items())
+        found.update(sampled.items())
         implied = {".".join(name): why for name, why in found.items() if name in offered}
         reasons = implied | reasons
         new = {".".join(name) for name in found if name in offered and not settings.hides(*name)} - {*settings.include}

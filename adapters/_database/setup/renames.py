@@ -49,8 +49,10 @@ def follow_renames(settings: Settings, relations: Sequence[Relation]) -> tuple[S
     for old, new, is_certain in hidden:
         kept = settings.reason_for(old) if is_certain else ""
         reasons.append(f"{new}: {kept or f'may be {settings.location.label(old)} under a new name'}")
+    displaced = {new: entry for entry in settings.leave_out for new in schema.displaced(entry)}
+    reasons += [f"{new}: may be the former {settings.location.label(old)}" for new, old in displaced.items()]
     changes = {
-        "leave_out": _renamed(settings.leave_out, hidden),
+        "leave_out": _renamed([*settings.leave_out, *displaced], hidden),
         "include": _renamed(settings.include, shown),
         "mask": _renamed(settings.mask, [each for each in hidden if each.is_certain]),
         "reasons": (*settings.reasons, *reasons),
@@ -92,6 +94,21 @@ class _Comparison:
                     if new != entry:
                         yield Rename(entry, new, is_in_place and len(tables) == 1)
 
+    def displaced(self, entry: str) -> Iterator[str]:
+        """Yield what a table or column may have become if a migration gave its name to a replacement."""
+        for label, column in _splits(entry):
+            saved = self._saved.get(_digest(label))
+            table = self._current.get(_digest(label))
+            if not (saved and table):
+                continue
+            if column and _digest(column) not in saved:
+                continue
+            for other in self._added:
+                if table.name in other.name and not other.parents and list(map(_digest, other.columns)) == saved:
+                    yield f"{other.label}.{column}" if column else other.label
+            if column in table.columns and (former := _in_former_place(saved, table.columns, column)):
+                yield f"{table.label}.{former}"
+
     def _successors(self, label: str, saved: Sequence[str]) -> list[Relation]:
         """Return the table of that name, or else the new tables that have most of its columns."""
         if table := self._current.get(_digest(label)):
@@ -117,6 +134,13 @@ def _column_successors(saved: Sequence[str], columns: Sequence[str], column: str
             found = similar or in_place
             return found, len(found) == 1 and (bool(similar) or end - start == 1)
     return added, False
+
+
+def _in_former_place(saved: Sequence[str], columns: Sequence[str], column: str) -> str:
+    """Return the new column that stands where this one stood, if this one now comes after all of the saved ones."""
+    before, now = saved.index(_digest(column)), columns.index(column)
+    is_appended = now > before and not any(_digest(each) in saved for each in columns[now + 1 :])
+    return columns[before] if is_appended and _digest(columns[before]) not in saved else ""
 
 
 def _splits(entry: str) -> Iterator[tuple[str, str]]:

@@ -159,7 +159,7 @@ def _undecided(settings: Settings, listed: Rows) -> list[_Column]:
     }
     included = set(settings.include)
     columns = []
-    for schema, table, column, type_name, key in sorted(listed):
+    for schema, table, column, type_name, key in sorted(map(tuple, listed)):
         name = (schema, table, column)
         if not can_hold_text(type_name) or _OPAQUE_TYPE.match(type_name.lower()):
             continue

@@ -106,6 +106,18 @@ async def test_decisions_follow_renamed_columns_and_tables(db, desk):
     assert (await query(client, "SELECT name, city FROM people WHERE sample <> ''"))["rows"] == [["Ann", "Oslo"]]
 
 
+async def test_a_column_or_table_stays_out_when_a_replacement_takes_its_name(lite, desk):
+    lite.sql("CREATE TABLE users (id integer, ssn text, city text); CREATE TABLE salary (amount integer)")
+    await wrapped(desk, lite, "--leave-out", "ssn", "--leave-out", "salary")
+    lite.sql(
+        """
+        ALTER TABLE users RENAME COLUMN ssn TO legacy; ALTER TABLE users ADD ssn text; ALTER TABLE users ADD zip text;
+        ALTER TABLE salary RENAME TO salary_old; CREATE TABLE salary (cents integer)"""
+    )
+    await wrapped(desk, lite)
+    assert names(desk) == {"users.ssn", "users.legacy", "salary", "salary_old"}
+
+
 @on_all_databases
 async def test_an_allow_list_admits_nothing_that_a_migration_adds(db, desk):
     db.sql(

@@ -25,6 +25,8 @@ def why_unreadable(settings: Settings, table: Table, column: str = "") -> str:
             f"{subject} is not granted to Remit's reader. If a migration added or renamed it, "
             f"an operator must run `{WRAP}` again."
         )
+    outermost = next(name[:length] for length in range(1, len(name) + 1) if settings.hides(*name[:length]))
+    argument = shlex.quote(settings.location.label(".".join(outermost)) or outermost[0])
     reason = settings.reason_for(*name)
     because = f" ({reason})" if reason else ""
     return f"{subject} is left out{because}. An operator can show it with `{WRAP} --include {argument}`."
