@@ -13,7 +13,7 @@ from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
-from server._history.csv_cells import as_spreadsheet, text_cell, value_cell
+from server._history.csv_cells import as_fields, as_spreadsheet, csv_fields, text_cell
 
 
 def signed_results(shown: RequestScreen) -> list[Mapping[str, Any]]:
@@ -32,14 +32,10 @@ def load_all_changes(conn: Connection, shown: RequestScreen, position: int) -> l
 
 def fields_of(change: Change) -> Iterator[tuple[str, str, str]]:
     """Yield each field's name and its values as JSON. An empty value means that the field is not on that side."""
-    before, after = (_as_fields(each) for each in (change.before, change.after))
+    before, after = (as_fields(each) for each in (change.before, change.after))
     for name in {**before, **after}:
         old, new = (json.dumps(side[name], ensure_ascii=False) if name in side else "" for side in (before, after))
         yield name, old, new
-
-
-def _as_fields(value: str | Mapping[str, Any] | None) -> Mapping[str, Any]:
-    return {"text": value} if isinstance(value, str) else value or {}
 
 
 def cut_values_note(changes: Iterable[Change]) -> str:
@@ -58,7 +54,7 @@ def matching(changes: Iterable[Change], text: str) -> list[Change]:
 def _texts(change: Change) -> Iterator[str]:
     yield change.name
     for side in (change.before, change.after):
-        for name, value in _as_fields(side).items():
+        for name, value in as_fields(side).items():
             yield from (name, _plain(value))
 
 
@@ -73,11 +69,3 @@ def as_csv(changes: Iterable[Change]) -> bytes:
         for name, before, after in list(csv_fields(change)) or [("", "", "")]:
             rows.append([*map(text_cell, [change.action.value, change.name, name]), before, after])
     return as_spreadsheet(rows)
-
-
-def csv_fields(change: Change) -> Iterator[tuple[str, str, str]]:
-    """Yield each field's name and the cells of its values. An empty cell means that the field is not on that side."""
-    before, after = _as_fields(change.before), _as_fields(change.after)
-    for name in {**before, **after}:
-        old, new = (value_cell(side[name]) if name in side else "" for side in (before, after))
-        yield name, old, new

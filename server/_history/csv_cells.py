@@ -8,10 +8,11 @@ import json
 import math
 import re
 import unicodedata
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
 
 from execution.core._calls.all_changes import DecimalText
+from execution.core._calls.changes import Change
 from execution.text.invisible_chars import escape_invisible
 
 _NULL: Final = "NULL"
@@ -43,3 +44,16 @@ def value_cell(value: object) -> str:
         return text
     escaped = text_cell(text)
     return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped
+
+
+def csv_fields(change: Change) -> Iterator[tuple[str, str, str]]:
+    """Yield each field's name and the cells of its values. An empty cell means that the field is not on that side."""
+    before, after = as_fields(change.before), as_fields(change.after)
+    for name in {**before, **after}:
+        old, new = (value_cell(side[name]) if name in side else "" for side in (before, after))
+        yield name, old, new
+
+
+def as_fields(value: str | Mapping[str, Any] | None) -> Mapping[str, Any]:
+    """Return one side of a change by field. A text is the single field `text`."""
+    return {"text": value} if isinstance(value, str) else value or {}

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
-from adapters._openid import DISCOVERY_PATH, GOOGLE, ProviderError
+from adapters._openid import DISCOVERY_PATH, GOOGLE, ProviderError, WrongIssuer
 from server._people.operator_config import edit_config
 from server._sso.accounts import linked_people
 from server._sso.approvers import link_of
@@ -22,7 +22,12 @@ from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 
 SECRET_FILE: Final[str] = SsoSection.model_fields["client_secret_file"].default
-_OPTIONS: Final = {"check_every_s": "--check-every (in seconds)", "lapse_after_s": "--lapse-after (in seconds)"}
+_OPTIONS: Final = {
+    "check_every_s": "--check-every (in seconds)",
+    "lapse_after_s": "--lapse-after (in seconds)",
+    "sign_in_every_s": "--sign-in-every (in seconds)",
+}
+_SIGN_IN_EVERY_S: Final = 7 * 86_400
 
 
 def mapped_groups(
@@ -51,9 +56,13 @@ def changed_section(settings: Settings, changes: Mapping[str, Any]) -> SsoSectio
     if "issuer" not in keys or "client_id" not in keys:
         raise _usage_error("The provider is not set up yet.", "Give its issuer URL and --client-id.")
     keys["issuer"] = keys["issuer"].removesuffix(DISCOVERY_PATH)
-    if settings.sso and settings.sso.issuer != keys["issuer"]:
+    if settings.sso is None:
+        keys.setdefault("sign_in_every_s", _SIGN_IN_EVERY_S)
+    elif _is_same_issuer(settings.sso.issuer, keys["issuer"]):
+        keys["issuer"] = settings.sso.issuer
+    else:
         raise _usage_error(f"This home already uses {settings.sso.issuer}.", "Run `remit sso off` first.")
-    if keys["issuer"] == GOOGLE:  # it sends no groups, but the account's Workspace domain
+    if _is_same_issuer(keys["issuer"], GOOGLE):  # it sends no groups, but the account's Workspace domain
         keys.setdefault("groups_claim", "hd")
     try:
         return SsoSection(**keys)
@@ -68,9 +77,14 @@ def changed_section(settings: Settings, changes: Mapping[str, Any]) -> SsoSectio
 
 async def checked_with_provider(config: Config, section: SsoSection, secret: str) -> SsoSection:
     """Try the issuer and the client's credentials, and fill in the scopes. Raises CommandFailed."""
-    trial = replace(config, settings=config.settings.model_copy(update={"sso": section}))
     try:
-        provider = await connect(trial, secret)
+        try:
+            provider = await connect(_with_section(config, section), secret)
+        except WrongIssuer as error:
+            if config.settings.sso is not None or not _is_same_issuer(error.named, section.issuer):
+                raise
+            section = section.model_copy(update={"issuer": error.named})
+            provider = await connect(_with_section(config, section), secret)
         await provider.check_client()
     except ProviderError as error:
         fix = "Nothing was changed. Check the issuer URL, the client ID and the secret."
@@ -78,6 +92,15 @@ async def checked_with_provider(config: Config, section: SsoSection, secret: str
     if "scopes" in section.model_fields_set:
         return section
     return section.model_copy(update={"scopes": tuple(provider.usual_scopes())})
+
+
+def _with_section(config: Config, section: SsoSection) -> Config:
+    return replace(config, settings=config.settings.model_copy(update={"sso": section}))
+
+
+def _is_same_issuer(one: str, other: str) -> bool:
+    """Auth0's issuer ends with a slash. Its discovery URL is the same with and without it."""
+    return one.removesuffix("/") == other.removesuffix("/")
 
 
 def save_section(config: Config, section: SsoSection, secret: str | None) -> None:

@@ -52,6 +52,8 @@ class SsoSection(ConfigSection):
     """Interval at which the console asks the provider about each person."""
     lapse_after_s: int = Field(default=12 * 3_600, ge=2, le=30 * 86_400)
     """Time after the provider's last confirmation at which a person's access lapses."""
+    sign_in_every_s: int | None = Field(default=None, ge=600, le=365 * 86_400)
+    """Time after a person's last sign-in at the provider at which they must sign in again. A new setup sets 7 days."""
     trust_approvers: bool = False
     """Let the provider create approvers and add their passkeys, without `remit sso confirm`."""
     invited_only: bool = False

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
+from execution.policy.restrictions import is_automatic_act
+from execution.policy.signed_acts import signature_problem
 from execution.store._access.periods import acts_between, changes_between
 from execution.store.connection import Connection
-from server._access.signing import act_json
 from server._history.audit.entry import Entry
 from server._history.audit.query import AuditQuery
 from server._permissions.operators import known_operators
@@ -42,9 +43,8 @@ def _acts(at: Installation, conn: Connection, query: AuditQuery) -> Iterator[Ent
         what = json.loads(act.what)
         if not query.asks_about(act.by, act.subject, str(what.get("name", ""))):
             continue
-        signature = act_json(act, signers)["signature"]
-        is_valid = signature in ("holds", "not needed")
-        if what.get("watch") and is_valid and not act.refusal:  # an automatic renewal of a token
+        problem = None if is_automatic_act(act) else signature_problem(act, signers)
+        if what.get("watch") and not problem and not act.refusal:  # an automatic renewal of a token
             continue
         yield Entry(
             at_ms=act.at_ms,
@@ -53,6 +53,6 @@ def _acts(at: Installation, conn: Connection, query: AuditQuery) -> Iterator[Ent
             subject=act.subject,
             outcome=f"{act.verb} (refused: {act.refusal})" if act.refusal else act.verb,
             details=json.dumps(what, ensure_ascii=False),
-            remark="" if is_valid else f"Its signature does not verify now: {signature}.",
+            remark=f"Its signature does not verify now: {problem}." if problem else "",
             record_id=act.act_id,
         )

@@ -11,8 +11,8 @@ from execution.core._calls.all_changes import DecimalText
 from execution.core._calls.changes import Change
 from execution.views._change_lists import PAST
 from execution.views._changed_objects import ChangedObject, is_counted
-from server._approvals.all_changes import csv_fields
 from server._history.audit.entry import Entry
+from server._history.csv_cells import csv_fields
 
 _CUT: Final = "Its page did not show every value, so some are missing."
 

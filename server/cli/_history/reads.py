@@ -34,7 +34,7 @@ def list_reads(
     """List what agents have read from your systems.
 
     Newest first. Results are kept for one hour, and `remit status ID --json` shows one. Arguments and row counts are
-    kept as long as `read_arguments_days` says, which is 30 days in a new home.
+    kept as long as `read_arguments_days` says: 30 days in a new home, and 400 on a new shared server.
     """
     from execution.core._person import agent_with_person
     from server._history.read_log import describe_retention, erasable_read_ids, erase_reads, recent_reads

@@ -59,6 +59,9 @@ def setup(
     ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    sign_in_every: Annotated[
+        str | None, typer.Option(help="How long access outlasts a sign-in at the provider (default: 7d).")
+    ] = None,
 ) -> None:
     """Set up the provider, and map its groups to roles and systems.
 
@@ -91,6 +94,8 @@ def setup(
         changes["check_every_s"] = parse_duration_s(check_every)
     if lapse_after is not None:
         changes["lapse_after_s"] = parse_duration_s(lapse_after)
+    if sign_in_every is not None:
+        changes["sign_in_every_s"] = parse_duration_s(sign_in_every)
     before, section, secret = config.settings.sso, changed_section(config.settings, changes), None
     if secret_file is not None or before is None or before.client_id != section.client_id:
         secret = _read_secret(secret_file)
@@ -123,6 +128,7 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
         f"Redirect URI: {uri}",
         f"Each person is checked every {_duration(section.check_every_s)}. "
         f"Access lapses {_duration(section.lapse_after_s)} after the last successful check.",
+        _sign_in_line(section.sign_in_every_s),
         with_home(approvers, home),
         "",
     )
@@ -217,6 +223,12 @@ def _read_secret(file: Path | None) -> str:
         fix = "Give --secret-file an existing file, or - to read stdin."
         raise CommandFailed("usage", "The client secret is missing.", fix, ExitCode.USAGE)
     return files.single_value(text, "The client secret")
+
+
+def _sign_in_line(limit_s: int | None) -> str:
+    if limit_s is None:
+        return "People never have to sign in again. If the provider relays another's accounts, set --sign-in-every."
+    return f"People must log in with single sign-on at least every {_duration(limit_s)}."
 
 
 def _access_line(settings: Settings, name: str) -> str:

@@ -76,6 +76,8 @@ def standing_of(settings: Settings, memberships: Memberships, name: str, now_ms:
         return Standing.NO_GROUP
     if membership.refused_at_ms is not None:
         return Standing.REFUSED
+    if sso.sign_in_every_s is not None and now_ms - membership.last_sign_in_ms >= sso.sign_in_every_s * 1000:
+        return Standing.EXPIRED  # a provider that relays another's accounts may not ask that one on a refresh
     if -CLOCK_ERROR_MS < now_ms - membership.checked_at_ms < sso.lapse_after_s * 1000:
         return Standing.ACTIVE
     return Standing.OVERDUE if membership.is_renewable else Standing.EXPIRED

@@ -35,6 +35,7 @@ from server.transport.http_guard import json_response
 
 LogIn = Callable[[Request, Response, str, OperatorSection], None]
 
+_PROVIDER_SESSION_S_MAX: Final = 86_400
 _OPTIONAL_SCOPES: Final = ((), ("groups",), ("offline_access",), ("groups", "offline_access"))
 """What each try leaves out. Keycloak lists the scopes of its whole realm, and refuses those of other clients."""
 
@@ -153,6 +154,7 @@ class SsoPages:
             nonce=attempt.nonce,
             verifier=attempt.verifier,
             asks_consent=attempt.asks_consent,
+            max_age_s=_session_age_max_s(config),
         )
         response = RedirectResponse(url, 303)
         remember_browser(response, browser)
@@ -218,6 +220,12 @@ async def _verified_sign_in(config: Config, query: Mapping[str, str], attempt: A
         at_ms=SystemClock().now_ms(),
         refresh_token=tokens.get("refresh_token"),
     )
+
+
+def _session_age_max_s(config: Config) -> int | None:
+    """A sign-in renews the limit, so it must not come from a session that the provider has kept for as long."""
+    limit_s = sso_of(config.settings).sign_in_every_s
+    return None if limit_s is None else min(limit_s, _PROVIDER_SESSION_S_MAX)
 
 
 def _scope_choices(config: Config) -> list[tuple[str, ...]]:

@@ -2,9 +2,10 @@
 
 import pytest
 
+from server.configuration.loader import load_config
 from tests.server.console.visitor import text
-from tests.server.people.conftest import rename
-from tests.server.sso.conftest import setup_command
+from tests.server.people.conftest import editing, rename
+from tests.server.sso.conftest import GROUPS, age_checks, setup_command
 from tests.server.sso.test_lapse import symptoms
 from tests.testbeds.third_party.identity_provider import CLIENT_SECRET
 
@@ -95,3 +96,37 @@ async def test_the_approver_is_warned_that_the_proposer_was_withdrawn(server):
     await server.check()
     for page in (path, "/"):
         assert "dan, who no longer has access, because the single sign-on provider" in text(await ben.get(page))
+
+
+async def test_successful_checks_do_not_replace_a_weekly_sign_in(server):
+    eva = await server.person("eva", "staff").enrolls()
+    for expected in ({"use"}, set()):
+        age_checks(server.desk.home, 4 * 86_400)
+        assert await server.check()
+        assert server.roles("eva") == expected
+    assert await eva.logs_in_with_passkey() == "sso_required"
+    assert "max_age=86400" in (await eva.get("/sso/start")).headers["location"]
+    await eva.signs_in()
+    assert server.roles("eva") == {"use"}
+
+    with editing(server.desk) as settings:  # as an earlier release wrote it
+        del settings["sso"]["sign_in_every_s"]
+    await server.run("sso", "setup", "--use", "others")
+    age_checks(server.desk.home, 30 * 86_400)
+    assert await server.check()
+    assert server.roles("eva") == {"use"}
+    await server.run("sso", "setup", "--sign-in-every", "1d")
+    assert not server.roles("eva")
+
+
+async def test_setup_takes_the_issuers_trailing_slash_from_the_provider(server, tmp_path):
+    await server.run("sso", "off")
+    issuer = server.provider.issuer
+    command = ("sso", "setup", f"{issuer}/.well-known/openid-configuration")
+    command += (*setup_command(server.provider, tmp_path)[3:], *GROUPS)
+    server.provider.set_faults(issuer="https://other.example")
+    assert 'its issuer URL is "https://other.example"' in (await server.desk.asks(*command)).stderr
+    server.provider.set_faults(issuer=f"{issuer}/")
+    for _ in range(2):
+        await server.run(*command)
+        assert load_config(server.desk.home).settings.sso.issuer == f"{issuer}/"

@@ -203,4 +203,4 @@ async def test_bad_setups_change_nothing_and_no_secret_leaves_its_file(server, t
     assert not any(file.exists() for file in secrets)
     words = [*setup_command(server.provider, tmp_path), *GROUPS]
     words[2] += "/"
-    assert "does not match" in (await server.desk.asks(*words)).stdout
+    assert (await server.run(*words)).document["issuer"] == server.provider.issuer
