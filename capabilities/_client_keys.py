@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+import jwt
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
-
-from capabilities import base64url, strict_json
-from capabilities.strict_json import JsonValue
 
 KEY_VARIABLE: Final = "REMIT_BOT_KEY"
 _ASSERTION_S: Final = 120
@@ -41,8 +38,7 @@ def parse_client_key(text: str) -> ClientKey:
 
 def sign_assertion(key: ClientKey, *, client_id: str, issuer: str, assertion_id: str, now_s: int) -> str:
     """Return a client assertion (RFC 7523 §3) for one token request."""
-    header: JsonValue = {"alg": "EdDSA" if isinstance(key, Ed25519PrivateKey) else "ES256", "typ": "JWT"}
-    claims: JsonValue = {
+    claims = {
         "iss": client_id,
         "sub": client_id,
         "aud": issuer,
@@ -50,10 +46,5 @@ def sign_assertion(key: ClientKey, *, client_id: str, issuer: str, assertion_id:
         "exp": now_s + _ASSERTION_S,
         "jti": assertion_id,
     }
-    signed = ".".join(base64url.encode(strict_json.canonical(part)) for part in (header, claims))
-    if isinstance(key, Ed25519PrivateKey):
-        signature = key.sign(signed.encode())
-    else:
-        halves = decode_dss_signature(key.sign(signed.encode(), ec.ECDSA(hashes.SHA256())))
-        signature = b"".join(half.to_bytes(32, "big") for half in halves)
-    return f"{signed}.{base64url.encode(signature)}"
+    algorithm = "EdDSA" if isinstance(key, Ed25519PrivateKey) else "ES256"
+    return jwt.encode(claims, key, algorithm=algorithm)
