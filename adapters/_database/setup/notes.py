@@ -113,7 +113,7 @@ def describe_sample(settings: Settings, sampling: Sampling) -> list[str]:
     label = settings.location.label
     unsure = sampling.reasons(Secrecy.UNSURE)
     lines = [f"  {label('.'.join(name))}: {reason}" for name, reason in unsure.items() if not settings.hides(*name)]
-    heading = "Unsure, and readable. Use --leave-out NAME to hide one, or --include NAME to stop listing it."
+    heading = "Unsure, and readable. To hide one, use --leave-out NAME."
     notes = [heading, *lines] if lines else []
     if skipped := name_list(label(".".join(name)) for name in sorted(sampling.skipped) if not settings.hides(*name)):
         notes.append(
