@@ -198,3 +198,22 @@ async def test_a_settings_table_with_a_failing_or_filtering_policy_does_not_affe
         pg.sql(f"ALTER POLICY p ON site_settings USING ({condition})")
         result = await query(pg.connect(**MASKING), "SELECT line FROM log")
         assert result == {"columns": ["line"], "rows": [["admin"]]}
+
+
+@on_all_databases
+async def test_secrets_under_plain_names_in_settings_rows_and_serialized_jobs_are_masked(db):
+    random = "q7Lm2Xv9Rt4Bn8Kc" + "3Wd6Zp1Hs5Jf0YgA"
+    binary = "varbinary(255)" if db.is_mysql else "text"
+    job = json.dumps({"command": f'O:4:"Mail":1:{{s:5:"token";s:32:"{random[::-1]}";}}'})
+    escaped = job.replace("\\", "\\\\") if db.is_mysql else job
+    db.sql(f"""
+        CREATE TABLE user_properties (up_user integer, up_property {binary}, up_value {binary});
+        INSERT INTO user_properties VALUES (1, 'config_encryption', '{random}'), (2, 'watchlisttoken', 'HUSH-6'),
+          (3, 'skin', 'vector');
+        CREATE TABLE jobs (payload text); INSERT INTO jobs VALUES ('{escaped}')
+    """)
+    client = db.connect(mask_credentials=True)
+    for items in ("*", "up_value"):
+        rows = (await query(client, f"SELECT {items} FROM user_properties ORDER BY up_user"))["rows"]
+        assert [row[-1] for row in rows] == [MASK, MASK, "vector"]
+    assert (await query(client, "SELECT * FROM jobs"))["rows"] == [[job.replace(random[::-1], MASK)]]
