@@ -25,6 +25,7 @@ connector = Connector(
     ],
     target=Settings.describe,
     check=check,
+    is_read_only=lambda settings: settings.read_only,
     diagnose=sample_warnings,
     instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

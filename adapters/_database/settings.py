@@ -29,6 +29,7 @@ class Settings(BaseModel):
     reader_password: Secret | None = None
     writer: str = Field(default="", description="The login for approved writes.")
     writer_password: Secret | None = None
+    read_only: bool = Field(default=False, description="There is no writer, and agents cannot propose changes.")
     login_suffix: str = Field(default="", description="What a pooler needs after each login's name, such as .PROJECT.")
     marker_schema: str = Field(
         default="remit", description="The schema that holds the marker table. On MySQL, the start of its name."
@@ -65,7 +66,9 @@ class Settings(BaseModel):
             raise ValueError("set either url (PostgreSQL, MySQL or MariaDB) or path (SQLite)")
         if not set(self.mask) <= set(self.leave_out):
             raise ValueError("each name in mask must be in leave_out too; set both with `remit wrap --mask`")
-        if self.url and not (self.reader and self.writer):
+        if self.read_only and (self.writer or self.mask):
+            raise ValueError("with read_only, there is neither a writer nor a mask")
+        if self.url and not (self.reader and (self.writer or self.read_only)):
             raise ValueError("set reader and writer to the names of two logins")
         if not all(map(POLICY_SETTING.fullmatch, self.policy_settings)):
             raise ValueError("each of policy_settings must be NAME=VALUE, with a dot in NAME, as in app.tenant=7")
@@ -80,6 +83,11 @@ class Settings(BaseModel):
         if self.path:
             return "sqlite"
         return "mysql" if self.url.startswith(("mysql://", "mariadb://")) else "postgresql"
+
+    @property
+    def logins(self) -> list[tuple[bool, str]]:
+        """Each login's name, after whether it is the writer."""
+        return [(False, self.reader)] if self.read_only else [(False, self.reader), (True, self.writer)]
 
     @property
     def location(self) -> Location:

@@ -225,6 +225,7 @@ class Connector:
             warn of. Unlike `check`, nothing else runs it, so it may take a minute.
         instructions: Advice for agents that applies to all of its tools.
         version: Change it when unfinished commands must not run the new code.
+        is_read_only: Takes the settings. If it is true for all of a system's places, the writes are not offered.
 
     Raises:
         DefinitionError: The connector is invalid.
@@ -238,6 +239,7 @@ class Connector:
     instructions: str = ""
     version: int | str = 1
     diagnose: Callable[[Any], object] | None = None
+    is_read_only: Callable[[Any], bool] = lambda settings: False
 
     def __post_init__(self) -> None:
         if not self.tools or len(self.reads) + len(self.writes) != len(self.tools):

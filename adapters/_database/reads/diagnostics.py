@@ -64,6 +64,8 @@ async def screened_write(database: Database, sql: str) -> str:
     A plan's estimates tell about values, and planning calls functions. So the statement must first pass a preview's
     checks, which prove that it uses only what the reader can read.
     """
+    if database.settings.read_only:
+        raise Rejected("permission_denied", "This database is read-only, so only a query can be explained.")
     catalog = await open_catalog(database)
     async with database.reading() as session:
         source = RowSource(session, catalog)

@@ -23,14 +23,20 @@ class Doctor(Part):
     async def warnings(self, client: Database) -> list[Rejected]:
         """Return what limits agents or needs the operator's attention. Raise what makes the database unusable."""
 
+    async def read_warnings(self, client: Database) -> list[Rejected]:
+        """Like `warnings`, for a database without a writer."""
+        return []
+
 
 async def check(client: Database) -> list[Rejected]:
     """Raise Rejected or Unavailable if the database cannot be used, and otherwise return the warnings."""
     doctor = Doctor.of(client.settings.kind)()
-    await _require_marker_table(client)
+    if not client.settings.read_only:
+        await _require_marker_table(client)
     if problem := await doctor.reader_problem(client):
         raise Rejected(problem.code, f"{problem.message} Revoke those rights.")
-    return await doctor.warnings(client) + await privacy_warnings(client)
+    own = await (doctor.read_warnings if client.settings.read_only else doctor.warnings)(client)
+    return own + await privacy_warnings(client)
 
 
 async def _require_marker_table(client: Database) -> None:

@@ -41,6 +41,7 @@ class Request:
         all_rows: Whether to add row security policies for the logins. None keeps the saved choice.
         policy_settings: Each is NAME=VALUE.
         are_subscribers_ready: The subscribers of logical replication have the marker table.
+        is_read_only: Setup may create a reader, but no writer and no object. `logins` then has at most the reader.
     """
 
     saved: Settings | None
@@ -57,11 +58,12 @@ class Request:
     all_rows: bool | None = None
     policy_settings: Sequence[str] = ()
     are_subscribers_ready: bool = False
+    is_read_only: bool = False
 
     @property
     def earlier_settings(self) -> dict[str, Any]:
         """The saved settings, or those with which a newly wrapped database starts."""
-        return dict(self.saved or {"mask_credentials": True})
+        return dict(self.saved or {"mask_credentials": True, "read_only": self.is_read_only})
 
 
 @dataclass(frozen=True)
@@ -103,6 +105,13 @@ class Setup(Part):
     def script(self, statements: Sequence[str]) -> str:
         """Return a plan's statements as a file for the database's command-line client."""
         return "\n".join(f"{statement};" for statement in ("BEGIN", *statements, "COMMIT"))
+
+
+def no_reader_on_replica(login: str) -> SetupError:
+    """Return the error for a replica whose given login has more rights than a reader may have."""
+    problem = f'"{login}" has rights to write, and a replica cannot create a reader instead. Nothing was changed.'
+    fix = "Use the URL of a login that can only read, or add --print-sql and run that SQL on the primary."
+    return SetupError("setup_failed", problem, fix)
 
 
 def other_database(saved: Settings) -> SetupError:

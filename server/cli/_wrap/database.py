@@ -36,7 +36,7 @@ _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
     *("leave_out", "include", "only", "mask", "mask_credentials", "settings_tables"),
     *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
-    *("reasons", "schema_outline"),
+    *("reasons", "schema_outline", "read_only"),
 )
 _ROW_CHOICES: Final = """
 Run it?
@@ -63,6 +63,7 @@ class DatabaseOptions:
     all_rows: bool | None = None
     policy_settings: Sequence[str] = ()
     subscribers_have: str | None = None
+    read_only: bool = False
 
 
 def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
@@ -72,6 +73,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
         url = shlex.quote(saved.url.replace("://", "://OWNER@", 1)) if saved else "URL"
         fix = with_home(f"Run `remit wrap {name} --database {url}`.", home)
         raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
+    is_read_only = _is_read_only(name, options, saved)
     try:
         target = parse_target(saved.path if saved and options.target is None else options.target or "")
         request = Request(
@@ -84,7 +86,8 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             include=options.include,
             mask=options.mask,
             only=options.only,
-            logins=_existing_logins(options),
+            logins=_existing_logins(options, is_read_only=is_read_only),
+            is_read_only=is_read_only,
             is_for_administrator=options.print_sql,
             all_rows=options.all_rows,
             policy_settings=options.policy_settings,
@@ -106,10 +109,29 @@ def removal_sql(config: Config, name: str) -> list[str]:
     lines = []
     with suppress(ConfigError):  # broken settings must not keep the operator from unwrapping
         for place in validated_places(config, name, Settings).values():
-            lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
-            removal = Setup.of(place.settings.kind)().removal_statements(place.settings)
+            if removal := Setup.of(place.settings.kind)().removal_statements(place.settings):
+                lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
             lines += [f"  {statement};" for statement in removal]
     return lines
+
+
+def _is_read_only(name: str, options: DatabaseOptions, saved: Settings | None) -> bool:
+    """A name keeps its kind, because commands and undos need the writer that it had."""
+    if saved and options.read_only and not saved.read_only:
+        fix = "Unwrap it first, or choose another name. To limit one person, use `remit people set NAME --read-only`."
+        raise usage_error(f'"{name}" is already wrapped with a writer.', fix)
+    if not (options.read_only or (saved and saved.read_only)):
+        return False
+    creating = {
+        "--writer": options.writer,
+        "--mask": options.mask,
+        "--all-rows": options.all_rows,
+        "--subscribers-have": options.subscribers_have,
+    }
+    if option := next((option for option, value in creating.items() if value), None):
+        fix = "Use --leave-out instead." if option == "--mask" else "Remove it."
+        raise usage_error(f"A read-only database gets no writer and no objects, so {option} does not apply.", fix)
+    return True
 
 
 def _marker_schema(name: str, saved: Settings | None, on_subscribers: str | None) -> str:
@@ -238,9 +260,9 @@ def _is_readable(secret: Secret | None) -> bool:
         return False
 
 
-def _existing_logins(options: DatabaseOptions) -> list[tuple[str, str | None]]:
+def _existing_logins(options: DatabaseOptions, *, is_read_only: bool) -> list[tuple[str, str | None]]:
     given = [each.partition("=") for each in (options.reader, options.writer) if each]
-    if len(given) == 1:
+    if len(given) == 1 and not is_read_only:
         raise usage_error("--reader and --writer go together.", "Name both logins, or neither.")
     return [(login, required_variable(variable) if variable else _ask_password(login)) for login, _, variable in given]
 

@@ -45,6 +45,7 @@ _CONNECTOR_OPTIONS: Final = {
         "all_rows",
         "setting",
         "subscribers_have",
+        "read_only",
     ),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }
@@ -124,6 +125,9 @@ _SettingOption = Annotated[
 _SubscribersHaveOption = Annotated[
     str | None,
     typer.Option(metavar="SCHEMA", help="With --database: confirm that logical replicas have Remit's marker table."),
+]
+_ReadOnlyOption = Annotated[
+    bool, typer.Option("--read-only", help="With --database: offer only reads, and create no writer. Takes a replica.")
 ]
 _KubernetesOption = Annotated[
     bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
@@ -221,6 +225,7 @@ def wrap(
     setting: _SettingOption = None,
     subscribers_have: _SubscribersHaveOption = None,
     operator: FirstOperatorOption = None,
+    read_only: _ReadOnlyOption = False,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -302,6 +307,7 @@ def _wrap_database(given: SimpleNamespace) -> None:
         all_rows=given.all_rows,
         policy_settings=given.setting or (),
         subscribers_have=given.subscribers_have,
+        read_only=given.read_only,
     )
     name = _connector_name(given, "database")
     wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)

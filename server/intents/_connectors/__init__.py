@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
+from typing import Final
 
 from pydantic import PydanticUserError
 
@@ -19,6 +20,8 @@ from server.intents._connectors.reads import read_operation
 from server.intents._connectors.writes import WriteTool
 from server.intents.places import validated_places
 
+_READ_ONLY: Final = "This system can only be read."
+
 
 def compile_connector(config: Config, name: str, connector: Connector) -> ToolServer:
     """Return the tools of `[intent.NAME]`. Reads no secret and opens no connection. Raises ConfigError."""
@@ -31,18 +34,23 @@ def compile_connector(config: Config, name: str, connector: Connector) -> ToolSe
     except PydanticUserError as error:
         raise ConfigError(where, error.message, "Give every argument a type that JSON can represent.") from None
     except UserCodeError:
-        raise ConfigError(where, "the connector's `target` raised an exception", "Correct its code.") from None
+        raise ConfigError(
+            where, "the connector's `target` or `is_read_only` raised an exception", "Correct its code."
+        ) from None
 
 
 def _compile(config: Config, name: str, connector: Connector, places: Mapping[str, Place]) -> ToolServer:
     engine = config.settings.engine
     limits = {"approval_ttl_s": engine.approval_ttl_s, "deadline_s": engine.saga_deadline_s}
-    writes = [WriteTool(name, connector, write, places) for write in connector.writes]
+    with catch_user_errors(f"asking whether {name} is read-only"):
+        is_read_only = bool(places) and all(connector.is_read_only(each.settings) for each in places.values())
+    offered = [] if is_read_only else connector.writes
+    writes = [WriteTool(name, connector, write, places) for write in offered]
     tools = {each.write.name: each.server_tool() for each in writes}
     tools |= {_read_key(read, connector): _read_tool(name, read, places) for read in connector.reads}
     with catch_user_errors(f"naming the target of {name}"):
         targets = {place: str(connector.target(each.settings)) for place, each in places.items()}
-    reads = [*connector.reads, *dry_run_reads(connector.writes)]
+    reads = [*connector.reads, *dry_run_reads(offered)]
     return ToolServer(
         grant=name,
         systems=(name,),
@@ -50,7 +58,7 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
         reads=tuple(read_operation(name, _read_key(read, connector), read, places) for read in reads),
         tools=tools,
         ports=partial(ConnectorClients, name, connector, places),
-        instructions=connector.instructions,
+        instructions=_READ_ONLY if is_read_only else connector.instructions,
         targets=targets,
     )
 

@@ -5,9 +5,10 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
-from adapters._database.mysql.names import own_name, quoted, remit_database
+from adapters._database.mysql.names import literal, own_name, quoted, remit_database
 from adapters._database.settings import Settings
 
 # MariaDB's SHOW GRANTS would include the hash of the owner's password.
@@ -64,3 +65,12 @@ def procedure_name(settings: Settings) -> str:
 def create_statement(settings: Settings) -> str:
     """Return the SQL that creates the procedure. It describes a table, or a database if the table's name is empty."""
     return f"CREATE PROCEDURE {procedure_name(settings)}\n{_BODY}"
+
+
+def direct_queries(schema: str, table: str, *, is_mariadb: bool) -> list[str]:
+    """Return the procedure's queries, without the one for grants. A login that runs them sees only its own part."""
+    _, *of_schema, columns, indexes, mariadb_checks, mysql_checks = re.findall(r"SELECT [^;]*", _BODY)
+    queries = [columns, indexes, mariadb_checks if is_mariadb else mysql_checks] if table else of_schema
+    values = {"in_schema": literal(schema), "in_table": literal(table)}
+    filled = (re.sub(r"\bin_(schema|table)\b", lambda name: values[name[0]], query) for query in queries)
+    return [f"{query} LIMIT {2**32}" for query in filled]  # this overrides the limit that a read sets for its session

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from adapters._database.connection.session import Row, Session
-from adapters._database.mysql.inspection.catalog_procedure import procedure_name
+from adapters._database.mysql.inspection.catalog_procedure import direct_queries, procedure_name
 from adapters._database.mysql.inspection.privileges import Privileges
 from adapters._database.mysql.inspection.stored_code import assigned_fields
 from adapters._database.mysql.session import MysqlSession
@@ -30,6 +30,10 @@ def unreadable(problem: str) -> Rejected:
 async def describe(session: Session, schema: str, table: str = "") -> list[list[Row]]:
     """Return the procedure's results, with every value as text. Raises Rejected if it cannot be called."""
     assert isinstance(session, MysqlSession)
+    if session.settings.read_only:  # setup has created no procedure
+        queries = direct_queries(schema[:_NAME_CHARS_MAX], table, is_mariadb=session.is_mariadb)
+        found = [[tuple(map(_text, row)) for row in (await session.run(query)).rows] for query in queries]
+        return found if table else [[], *found]
     try:
         results = await session.results(
             f"CALL {procedure_name(session.settings)}(?1, ?2)", [schema[:_NAME_CHARS_MAX], table]

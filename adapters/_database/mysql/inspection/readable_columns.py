@@ -51,6 +51,8 @@ async def refuse_unchecked_joins(session: Session, text: Fragment, replaced: Col
     is_natural = has_natural_join(text)
     if not (is_natural or "using (" in keywords_of(text)):
         return
+    if session.settings.read_only:  # without the catalog procedure, the unreadable columns are unknown
+        raise Rejected("permission_denied", "In this database, join tables with ON instead of USING or NATURAL.")
     names = names_in(text)
     for (database, table), readable in (await readable_types(session, names)).items():
         columns, *_ = await describe(session, database, table)

@@ -47,7 +47,10 @@ async def reader_rights(query: Query, settings: Settings) -> list[tuple[str, str
     rights = []
     for grant in await own_grants(query):
         is_on_system = any(grant.schema == name or grant.covers(name) for name in _SYSTEM_SCHEMAS)
-        if grant.privilege == "SELECT" and grant.covers(database):  # this overrides all grants on columns
+        is_whole_read = grant.privilege == "SELECT" and grant.covers(database)
+        if is_whole_read and settings.read_only:  # there is no marker table, and its columns are listed below
+            rights += [("server", "", "", "")] if is_on_system else []
+        elif is_whole_read:  # this overrides all grants on columns
             rights.append(("read", *settings.location.marker, ""))
         elif grant.privilege not in _HARMLESS and is_on_system:
             rights.append(("server", "", "", ""))

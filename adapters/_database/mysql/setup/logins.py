@@ -20,7 +20,7 @@ from adapters._database.mysql.setup.grants import missing_privileges, own_grants
 from adapters._database.mysql.setup.scripts import account, own_account
 from adapters._database.mysql.setup.survey import Survey
 from adapters._database.settings import Settings
-from adapters._database.setup.logins import has_own_logins
+from adapters._database.setup.logins import has_own_logins, instead_of_existing_logins
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.reader_check import reader_problem
 from adapters._database.setup.survey import Relation
@@ -97,7 +97,7 @@ def require_limited_reader(settings: Settings, found: Survey, reader: Login) -> 
         fix = "Those rights come from PUBLIC or a role, or were added by hand. Revoke them."
     else:
         grants = scripts.grant_statements(settings, "new_reader", scripts.reader_grants(settings, found))
-        fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
+        fix = f"{instead_of_existing_logins(settings)}, or use a reader with only these grants: "
         fix += " ".join(f"{statement};" for statement in grants)
     raise SetupError(problem.code, problem.message, fix)
 
@@ -141,7 +141,8 @@ def _missing_grant(login: Login, needed: Sequence[str], database: str, table: st
 
 def table_grants(settings: Settings, found: Survey, reader: Login, writer: Login) -> list[str]:
     """Return the statements that give both logins their rights on the application's tables."""
-    return [
-        *scripts.grant_statements(settings, reader.account, scripts.reader_grants(settings, found), reader.grants),
-        *scripts.grant_statements(settings, writer.account, scripts.writer_grants(settings, found), writer.grants),
-    ]
+    reading = scripts.grant_statements(settings, reader.account, scripts.reader_grants(settings, found), reader.grants)
+    if settings.read_only:
+        return reading
+    writing = scripts.grant_statements(settings, writer.account, scripts.writer_grants(settings, found), writer.grants)
+    return [*reading, *writing]

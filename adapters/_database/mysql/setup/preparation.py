@@ -25,6 +25,7 @@ from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connec
 from adapters._database.mysql.setup.doctor import require_catalog
 from adapters._database.mysql.setup.grants import missing_privileges
 from adapters._database.mysql.setup.logins import (
+    Login,
     object_grants,
     planned_login,
     readable_relations,
@@ -42,9 +43,17 @@ from adapters._database.mysql.setup.url import OwnerLogin, parse_owner_url
 from adapters._database.settings import Settings
 from adapters._database.setup.decisions import decide_privacy
 from adapters._database.setup.leave_out import refuse_journal, usable_tables
-from adapters._database.setup.logins import has_own_logins, login_settings
+from adapters._database.setup.logins import can_only_read, has_own_logins, login_settings
 from adapters._database.setup.notes import describe_tables, name_list, privacy_notes
-from adapters._database.setup.plan import ASK_ADMINISTRATOR, Plan, Request, Setup, SetupError, other_database
+from adapters._database.setup.plan import (
+    ASK_ADMINISTRATOR,
+    Plan,
+    Request,
+    Setup,
+    SetupError,
+    no_reader_on_replica,
+    other_database,
+)
 from adapters._database.setup.survey import Relation
 from remit import Rejected, Unavailable
 
@@ -65,7 +74,7 @@ class MysqlSetup(Setup):
             raise SetupError("usage", problem, "Remove them.")
         owner = parse_owner_url(target)
         owner = replace(owner, password=owner.password or request.variable("MYSQL_PWD"))
-        yield _plan(*_surveyed(owner, request), request)
+        yield (_read_only_plan if request.is_read_only else _plan)(*_surveyed(owner, request), request)
 
     def removal_statements(self, settings: Settings) -> list[str]:
         """Drop the views, the procedure, the marker table and Remit's own logins."""
@@ -140,6 +149,41 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
         take_back=lambda: asyncio.run(_take_back(owner, settings)),
         revised=partial(_plan, owner, found),
         creates_marker=not has_marker,
+    )
+
+
+def _read_only_plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
+    """Use the URL's login if it can only read, and otherwise create a reader."""
+    saved, user = request.saved, found.account.rpartition("@")[0]
+    if not request.logins and (saved is None or saved.reader == user):
+        as_reader = replace(request, logins=[(owner.user, owner.password)])
+        if can_only_read(asyncio.run(tried_login(_settings(owner, found, as_reader), is_writer=False)).rights):
+            request = as_reader
+    settings = _settings(owner, found, request)
+    if saved and saved.describe() != settings.describe():
+        raise other_database(saved)
+    settings, decisions = decide_privacy(settings, found.relations, found.flow, request, partial(sample_mysql, owner))
+    refuse_journal(settings, found.relations)
+    reader, creation = asyncio.run(planned_login(settings, is_writer=False, is_first_run=saved is None))
+    offered, statements = found.relations, []
+    if not has_own_logins(settings):
+        require_limited_reader(settings, found, reader)
+        offered = readable_relations(settings, found, reader, Login(""))
+    elif for_reader := [*creation, *table_grants(settings, found, reader, Login(""))]:
+        if found.is_read_only and not request.is_for_administrator:
+            raise no_reader_on_replica(user)
+        statements = in_databases((NO_DATABASE, for_reader))
+    notes = _table_notes(settings, found, offered, decisions)
+    if creation and request.is_for_administrator:
+        notes.append("This SQL contains the password of the new login. Keep it secret.")
+    return Plan(
+        settings,
+        statements,
+        notes,
+        run=lambda: asyncio.run(_run(owner, settings, found, statements, is_first_run=saved is None)),
+        take_back=lambda: asyncio.run(_take_back(owner, settings)),
+        revised=partial(_read_only_plan, owner, found),
+        creates_marker=False,
     )
 
 
@@ -223,9 +267,11 @@ async def _run(
         state = "Nothing remains of it." if is_first_run else "Some grants may have changed, so run it again."
         problem = f"The server refused the setup: {translate(error, settings).message}"
         raise SetupError("setup_failed", problem, f"{state} If a right is missing, add --print-sql.") from None
-    await tried_login(settings, is_writer=True)
+    if not settings.read_only:
+        await tried_login(settings, is_writer=True)
     require_limited_reader(settings, found, await tried_login(settings, is_writer=False))
-    await _try_catalog(settings)
+    if not settings.read_only:
+        await _try_catalog(settings)
 
 
 async def _try_catalog(settings: Settings) -> None:

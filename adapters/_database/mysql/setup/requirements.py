@@ -38,7 +38,9 @@ def require_version(version: str, *, has_masks: bool) -> None:
 def require_writable(found: Survey) -> None:
     """Raise SetupError if the server would refuse every write."""
     if found.is_read_only:
-        raise SetupError("setup_failed", "The server is read-only.", "Use the URL of the primary server.")
+        raise SetupError(
+            "setup_failed", "The server is read-only.", "Use the URL of the primary server, or add --read-only."
+        )
     if found.logs_statements:
         problem = "The server has binlog_format = STATEMENT, so InnoDB would refuse Remit's READ COMMITTED writes."
         raise SetupError("setup_failed", problem, "Set binlog_format to ROW or MIXED.")

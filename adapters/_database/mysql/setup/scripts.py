@@ -143,7 +143,9 @@ def definition_removal_statements(settings: Settings) -> list[str]:
 def removal_statements(settings: Settings) -> list[str]:
     """Remove everything that setup created."""
     statements = [*definition_removal_statements(settings), f"DROP TABLE IF EXISTS {own_object(settings, 'writes')}"]
+    if settings.read_only:
+        statements = []
     if has_own_logins(settings):
-        accounts = ", ".join(own_account(settings, user) for user in (settings.reader, settings.writer))
+        accounts = ", ".join(own_account(settings, user) for _, user in settings.logins)
         statements.append(f"DROP USER IF EXISTS {accounts}")
     return statements

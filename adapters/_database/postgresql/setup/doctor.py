@@ -39,6 +39,12 @@ class PostgresqlDoctor(Doctor):
             message = f"Privileges, policies and publications were not checked: {error.message}"
             return [Rejected("check_incomplete", message)]
 
+    async def read_warnings(self, client: Database) -> list[Rejected]:
+        """Return the ways in which reads can reach more than the reader's tables."""
+        async with client.reading(_TIMEOUT_S) as session:
+            found = (await session.run(EXPOSURES, [client.settings.reader])).rows
+        return [Rejected("reachable_by_reads", message) for message in exposure_warnings(found)]
+
 
 async def _warnings(session: Session) -> list[Rejected]:
     settings = session.settings

@@ -54,7 +54,7 @@ def require_tls(owner: psycopg.Connection[Any]) -> None:
 def login_statements(owner: psycopg.Connection[Any], settings: Settings, *, is_hashed: bool) -> list[str]:
     """Create the logins that are missing, and set the password of one that does not accept ours."""
     statements = []
-    for is_writer, role in ((False, settings.reader), (True, settings.writer)):
+    for is_writer, role in settings.logins:
         password: str = login_parameters(settings, is_writer=is_writer)["password"]
         exists = bool(owner.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [role]).rowcount)
         if exists and _can_log_in(settings, is_writer=is_writer):
@@ -64,7 +64,7 @@ def login_statements(owner: psycopg.Connection[Any], settings: Settings, *, is_h
         statements.append(scripts.login_statement(role, password, exists=exists))
     is_open = owner.execute("SELECT 1 WHERE has_database_privilege('public', current_database(), 'CONNECT')").rowcount
     if statements and not is_open:
-        logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
+        logins = ", ".join(quoted(name) for _, name in settings.logins)
         database = owner.execute("SELECT current_database()").fetchall()[0][0]  # a pooler may use another name
         statements.append(f"GRANT CONNECT ON DATABASE {quoted(database)} TO {logins}")
     return statements
@@ -92,7 +92,7 @@ def membership_advice(owner: psycopg.Connection[Any], tables: Sequence[str]) -> 
 
 def check_logins(settings: Settings) -> None:
     """Raise SetupError unless each login connects, and has its own role on that connection."""
-    for is_writer, role in ((False, settings.reader), (True, settings.writer)):
+    for is_writer, role in settings.logins:
         parameters = login_parameters(settings, is_writer=is_writer)
         try:
             with psycopg.connect(**parameters) as connection:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -26,7 +27,7 @@ from adapters._database.postgresql.setup.url import connection_parameters, store
 from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.setup.decisions import decide_privacy
 from adapters._database.setup.leave_out import refuse_journal, shown_tables, usable_tables
-from adapters._database.setup.logins import has_own_logins, login_settings
+from adapters._database.setup.logins import can_only_read, has_own_logins, instead_of_existing_logins, login_settings
 from adapters._database.setup.notes import describe_tables, name_list, privacy_notes
 from adapters._database.setup.plan import (
     ASK_ADMINISTRATOR,
@@ -35,6 +36,7 @@ from adapters._database.setup.plan import (
     Request,
     Setup,
     SetupError,
+    no_reader_on_replica,
     other_database,
 )
 from adapters._database.setup.reader_check import reader_problem
@@ -51,7 +53,7 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = %s::
 _FIXES: Final = {
     "42501": ASK_ADMINISTRATOR,
     "55P03": "A table is in use by a long transaction. Try again later.",
-    "25006": "Use the URL of the primary server.",
+    "25006": "Use the URL of the primary server, or add --read-only.",
 }
 
 
@@ -64,7 +66,7 @@ class PostgresqlSetup(Setup):
         parameters = connection_parameters(target)
         try:
             with closing(_connect_as_owner(parameters, request)) as owner:
-                yield _plan(owner, parameters, request)
+                yield (_read_only_plan if request.is_read_only else _plan)(owner, parameters, request)
         except psycopg.Error as error:
             fix = f"Nothing was changed. {_FIXES.get(error.sqlstate or '', '')}".strip()
             raise SetupError("setup_failed", f"PostgreSQL refused the setup: {logins.reason(error)}.", fix) from None
@@ -134,6 +136,48 @@ def _plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Re
     )
 
 
+def _read_only_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Plan:
+    """Use the URL's login if it can only read, and otherwise create a reader."""
+    ((login, is_replica),) = owner.execute("SELECT session_user, pg_is_in_recovery()").fetchall()
+    if not request.logins and (request.saved is None or request.saved.reader == login):
+        with psycopg.RawCursor(owner) as cursor:
+            if can_only_read(cursor.execute(READER_RIGHTS, [login]).fetchall()):
+                request = replace(request, logins=[(login, owner.info.password)])
+    relations = postgresql_relations(owner, is_administrator=request.is_for_administrator or bool(request.logins))
+    settings = _settings(owner, target, request)
+    if request.saved and request.saved.describe() != settings.describe():
+        raise other_database(request.saved)
+    flow = postgresql_data_flow(owner)
+    settings, decisions = decide_privacy(settings, relations, flow, request, partial(sample_postgresql, owner))
+    settings = with_row_choices(settings, None, request.policy_settings)
+    refuse_journal(settings, relations)
+    offered, grants = relations, []
+    if not has_own_logins(settings):
+        logins.check_logins(settings)
+        readable = _check_reader(owner, settings, relations)
+        offered = [each for each in relations if (each.schema, each.name) in readable]
+    elif is_replica and not request.is_for_administrator:
+        raise no_reader_on_replica(login)
+    else:
+        grants = scripts.reader_grants(settings, relations)
+    _require_tables(owner, settings, relations, offered)
+    login_sql, login_notes = _planned_logins(owner, settings, request)
+    with psycopg.RawCursor(owner) as cursor:
+        exposures = exposure_warnings(cursor.execute(EXPOSURES, [settings.reader]).fetchall())
+    usable = usable_tables(settings, offered)
+    notes = describe_tables(settings, offered) + decisions
+    notes += privacy_notes(settings, {name: flow.types[name] for name in flow.types if name in usable})
+    return Plan(
+        settings,
+        [*login_sql, *grants],
+        [*notes, *exposures, *login_notes],
+        run=partial(_run, owner, settings, relations, login_sql, grants, changes_policies=False),
+        take_back=partial(_take_back, owner, settings),
+        revised=partial(_read_only_plan, owner, target),
+        creates_marker=False,
+    )
+
+
 def _run(
     owner: psycopg.Connection[Any],
     settings: Settings,
@@ -163,8 +207,11 @@ def _run(
 
 def _take_back(owner: psycopg.Connection[Any], settings: Settings) -> None:
     removal = "; ".join(scripts.removal_statements(settings))
+    created = "SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]
+    if settings.read_only:
+        created = "SELECT 1 FROM pg_roles WHERE rolname = %s", [settings.reader]
     try:
-        if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
+        if removal and owner.execute(*created).fetchone():
             owner.execute(removal.encode())
     except psycopg.Error as error:
         problem = f"Setup failed, and its logins and marker table may remain: {logins.reason(error)}."
@@ -255,7 +302,7 @@ def _check_reader(
         fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {surplus} ON table FROM PUBLIC;"
     else:
         grants = scripts.reader_grants(settings.model_copy(update={"reader": "new_reader"}), relations)
-        fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
+        fix = f"{instead_of_existing_logins(settings)}, or use a reader with only these grants: "
         fix += " ".join(f"{statement};" for statement in grants)
     raise SetupError(problem.code, f"{problem.message} Nothing was changed.", fix)
 
@@ -271,6 +318,7 @@ def _require_tables(
         membership = logins.membership_advice(owner, [each.label for each in shown])
         problem = "This login cannot grant rights on any table."
         raise SetupError("no_tables", problem, f"{ASK_ADMINISTRATOR} {membership}".strip())
-    grants = " ".join(f"{statement};" for statement in scripts.grant_statements(settings, relations))
+    needed = scripts.reader_grants if settings.read_only else scripts.grant_statements
+    grants = " ".join(f"{statement};" for statement in needed(settings, relations))
     problem = f'"{settings.reader}" cannot read any table, and Remit does not change the rights of existing logins.'
     raise SetupError("no_tables", problem, f"As the tables' owner, run: {grants}")

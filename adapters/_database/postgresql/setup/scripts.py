@@ -98,8 +98,10 @@ def removal_statements(settings: Settings) -> list[str]:
     """Remove everything that setup created."""
     statements = [*mask_removal(settings), f"DROP TABLE IF EXISTS {settings.marker}"]
     statements.append(f"DROP SCHEMA IF EXISTS {quoted(settings.marker_schema)}")
+    if settings.read_only:
+        statements = []
     if has_own_logins(settings):
-        logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
+        logins = ", ".join(quoted(name) for _, name in settings.logins)
         # Without superuser rights, DROP OWNED needs membership in the roles. It drops their policies too.
         # The grantee is named, because the keyword CURRENT_USER there crashes Supabase's supautils before 3.2.3.
         membership = _block(f"EXECUTE {literal(f'GRANT {logins} TO ')} || quote_ident(current_user)")

@@ -37,16 +37,17 @@ class SqliteSetup(Setup):
     def planned(self, target: str, request: Request) -> Iterator[Plan]:
         """Open the file and yield the plan. Raises SetupError."""
         path = database_path(target)
+        mode, verb = ("ro", "read") if request.is_read_only else ("rw", "write")
         try:
-            with closing(sqlite3.connect(f"{path.as_uri()}?mode=rw", uri=True, timeout=LOCK_TIMEOUT_S)) as file:
+            with closing(sqlite3.connect(f"{path.as_uri()}?mode={mode}", uri=True, timeout=LOCK_TIMEOUT_S)) as file:
                 yield _plan(file, path, request)
         except sqlite3.Error as error:
-            fix = "It must be a SQLite database that this user can write. Nothing was changed."
+            fix = f"It must be a SQLite database that this user can {verb}. Nothing was changed."
             raise SetupError("setup_failed", f"Cannot use {path}: {error}.", fix) from None
 
     def removal_statements(self, settings: Settings) -> list[str]:
         """Drop the marker table."""
-        return [f"DROP TABLE IF EXISTS {settings.marker}"]
+        return [] if settings.read_only else [f"DROP TABLE IF EXISTS {settings.marker}"]
 
 
 def database_path(text: str) -> Path:
@@ -80,10 +81,11 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     notes = describe_tables(settings, relations) + decisions
     notes += privacy_notes(settings, flow.types)
     settings = without_missing_names(settings, relations)
-    if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):
+    if not (settings.read_only or (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK))):
         raise sqlite3.OperationalError("the file or its folder is read-only")
     notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
-    statements = [] if has_marker else list(MARKER_STATEMENTS)
+    creates_marker = not (has_marker or settings.read_only)
+    statements = list(MARKER_STATEMENTS) if creates_marker else []
     if settings.mask:
         key = f"{literal(KEY_ROW)}, hex(randomblob(32))"
         statements.append(f"INSERT INTO {settings.marker} (key, summary) VALUES ({key}) ON CONFLICT DO NOTHING")
@@ -95,4 +97,4 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     removal = SqliteSetup().removal_statements(settings)
     revised = partial(_plan, file, path)
     run = partial(run_all, statements)
-    return Plan(settings, statements, notes, run, partial(run_all, removal), revised, creates_marker=not has_marker)
+    return Plan(settings, statements, notes, run, partial(run_all, removal), revised, creates_marker=creates_marker)
