@@ -26,7 +26,7 @@ def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
         table = render_table(_HEADS, map(_row, people))
         Output(as_json).show(data, table, text_line(""), text_line(describe_policy(settings)))
 
-    with_installation(home, run_ls)
+    with_installation(home, run_ls, urgent=True)
 
 
 def _row(person: Person) -> list[str]:

@@ -146,6 +146,7 @@ async def test_an_outage_of_the_journal_raises_one_alert_and_its_end_another(off
     clock = SimpleNamespace(passed_s=0, now_ms=lambda: 0, awake_s=lambda: clock.passed_s)
     monkeypatch.setattr(digest, "claim_due_alerts", claim)
     monkeypatch.setattr(digest, "TURN_S", 0)
+    monkeypatch.setattr(digest.AccessWatch, "check", AsyncMock())
     store = SimpleNamespace(outage=OutageLog(), hot=read_position)
     at = SimpleNamespace(clock=clock, catalog=SimpleNamespace(servers={}), store=store)
     with suppress(asyncio.CancelledError):
