@@ -167,6 +167,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.console.consent": ("execution.core._principals:PERSON as OPERATOR",),
     "server.console.pages": (
+        "execution.store._commands.acts:recent",
+        "server._access.signing:act_json",
+        "server._permissions.operators:known_operators",
         "server.configuration.roles:ROLES",
         "execution.core._principals:PERSON as OPERATOR",
         "execution.store._commands.registry:PageCursor",

@@ -8,6 +8,7 @@ import sys
 import tomllib
 from contextlib import aclosing, suppress
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 from xml.etree import ElementTree
 
 import pytest
