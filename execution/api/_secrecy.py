@@ -34,8 +34,10 @@ _ACCESS_TABLE: Final = re.compile(r"(^|_)(encrypted|secrets?|reset|recovery|magi
 _LINK_TABLE: Final = re.compile(r"(^|_)(reset|recovery|magic)(_|$)")
 _ACCESS_WORD: Final = re.compile(
     r"(^|_)(auth|code|pin|scratch|recover\w*|invit\w+|verif\w+|confirm\w*|login|security)_"
+    r"|(^|_)(activation|invitation|verification|confirmation|reset|remember|unlock|unsubscribe)$"
 )
 _SESSION_COLUMN: Final = re.compile(r"(^|_)sess(ion)?_?id$")
+_INVITATION_COLUMN: Final = re.compile(r"(invite|invitation|reset|share)_u?id")
 # CUIDs, ULIDs and object IDs.
 _SORTABLE_ID: Final = re.compile(r"c[a-z0-9]{24}|[0-7][0-9A-HJKMNP-TV-Z]{25}|[0-9a-f]{24}")
 _REFERENCE: Final = re.compile(r"[a-z]{2,8}_[A-Za-z0-9]+")
@@ -148,6 +150,8 @@ def _randomness_reason(column: str, table: str, sample: Sequence[str], *, is_key
     if column == "id" and _LINK_TABLE.search(table):
         is_link = _most(sample, lambda text: is_random(text, 20) and not UUID.fullmatch(text))
         return "its random IDs can be the links that give access" if is_link else ""
+    if _INVITATION_COLUMN.fullmatch(column) and not is_key and _most(sample, is_generated_key):
+        return "its random IDs can be the links that give access"
     if _DIGEST_COLUMN.search(column):
         is_of_secret = (
             is_about_access or _ACCESS_WORD.search(column) or (column == "hash" and _ACCOUNT_TABLE.search(table))

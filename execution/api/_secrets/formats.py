@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from execution.api._secrets.key_files import Span
-from execution.api._secrets.randomness import is_random
+from execution.api._secrets.names import Naming, naming_of
+from execution.api._secrets.randomness import UUID, is_random
 from execution.api._secrets.values import is_example, is_literal
 
 PASSWORD_HASH: Final = re.compile(
@@ -68,6 +69,8 @@ _HOOK: Final = re.compile(
 _HOOK_NAME: Final = re.compile(r"hook|slack|discord|teams|heartbeat|secret|token|dsn", re.IGNORECASE)
 _SLACK_PATH: Final = re.compile(r"hooks\.slack\.com/services/(?P<value>[\w/]{20,}+)")
 _PATH_PART: Final = re.compile(r"(?<=/)[\w:@%=~-]{16,}+")
+_PARAMETER: Final = re.compile(r"(?:\A|[?&])(?P<name>[\w-]{1,32}+)=(?P<value>[\w-]{24,512}+)(?![^&#\s\"'\\])", re.ASCII)
+_TRACKING_PARAMETER: Final = re.compile(r"utm_\w+|\w*clid|v|ver|state", re.IGNORECASE)
 _COOKIE_HEADER: Final = re.compile(r"""cookies?["']?[:=] {0,4}+["']?(?=[\w.-]{1,64}+=)[^\n"']++""")
 _COOKIES: Final = re.compile(r"[\w.-]{1,64}+=[^\s;]++(?:; ?[^;\n]{1,4096}+){0,64};?")
 _COOKIE_VALUE: Final = re.compile(r"(?<==)[^\s;]{8,}+")
@@ -91,6 +94,8 @@ def format_spans(text: str, lower: str, name: str, *, is_data: bool) -> Iterator
             yield from (found.span("value") for found in pattern.finditer(text) if is_random(found["value"], 12))
     if "://" in text:
         yield from _hook_urls(text, name)
+    if is_data and "=" in text:
+        yield from _random_parameters(text)
     yield from _cookie_values(text, lower, name)
     yield from _passwords(text, lower, is_data=is_data)
 
@@ -118,6 +123,15 @@ def _hook_urls(text: str, name: str) -> Iterator[Span]:
         if hook or _HOOK_NAME.search(label):
             parts = _PATH_PART.finditer(text, hook.start() if hook else url.start() + 4, url.end())
             yield from (part.span() for part in parts if is_random(part[0]))
+
+
+def _random_parameters(text: str) -> Iterator[Span]:
+    """In a stored link, a long random parameter usually signs it, unless its name says that it is an identifier."""
+    for found in _PARAMETER.finditer(text):
+        name, value = found["name"], found["value"]
+        is_identifier = naming_of(name) is Naming.HARMLESS and name.lower() != "hash"
+        if not (is_identifier or _TRACKING_PARAMETER.fullmatch(name) or UUID.fullmatch(value)) and is_random(value):
+            yield found.span("value")
 
 
 def _cookie_values(text: str, lower: str, name: str) -> Iterator[Span]:

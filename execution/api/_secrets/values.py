@@ -35,6 +35,7 @@ _ABOUT_SECRETS: Final = re.compile(r"[a-z _.-]*(?:passw|secret|token|key)[a-z _.
 _WORDS: Final = re.compile(r"[A-Za-z_]+")
 _LOGIN: Final = re.compile(r"[\w.@-]{1,64}[:/](?!/)(?=\S{0,128}[A-Z!#$%^&*\d])\S{6,128}")
 _CHOSEN_PASSWORD: Final = re.compile(r"(?=.*[A-Za-z])(?=.*\d)(?=.*[!#$%^&*])[\w!#$%^&*@.+=-]{8,128}")
+_LETTERS_AND_DIGITS: Final = re.compile(r"(?=.*[A-Za-z])(?=.*\d)\S{6,64}")
 _SCHEME: Final = re.compile(r"(?:bearer|basic|token) ", re.IGNORECASE)
 _SUSPECT_CHARS_MIN: Final = 16
 _EXAMPLE_CHARS_MAX: Final = 48
@@ -82,5 +83,7 @@ def _is_suspect_secret(name: str, value: str, *, is_data: bool) -> bool:
         return is_data and is_literal(value[scheme.end() :])
     if is_random(value, _SUSPECT_CHARS_MIN):
         return True
+    if name.endswith("community"):  # the password of SNMP, or the name of a forum
+        return is_data and bool(_LETTERS_AND_DIGITS.fullmatch(value))
     is_login = name.endswith(("auth", "creds")) and _LOGIN.fullmatch(value)
     return is_data and bool(is_login or _CHOSEN_PASSWORD.fullmatch(value) or is_generated_key(value, 12))

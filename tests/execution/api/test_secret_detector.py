@@ -220,3 +220,28 @@ def test_a_long_repetitive_text_is_scanned(piece):
     """A pattern that takes quadratic time would not finish."""
     text = piece * (200_000 // len(piece))
     assert all(0 <= start < end <= len(text) for start, end in find_secrets(text, name="config"))
+
+
+@pytest.mark.parametrize(
+    ("text", "is_secret"),
+    [
+        ("https://pay.example/update?user=358&hash=9c48db6ecce9c1477b0174dc5c7bffe8", True),
+        ("dlid=9c48db6ecce9c1477b0174dc5c7bffe8", True),
+        ("https://git.example/compare?commit=9c48db6ecce9c1477b0174dc5c7bffe8", False),
+        ("https://shop.example/?gclid=9c48db6ecce9c1477b0174dc5c7bffe8", False),
+        ("https://shop.example/app.js?v=9c48db6ecce9c1477b0174dc5c7bffe8", False),
+        ('community = "7hqzkjwrun"', True),
+        ('community = "gardening"', False),
+    ],
+)
+def test_signed_links_and_snmp_communities(text, is_secret):
+    assert bool(find_secrets(text, name="details")) == is_secret
+
+
+def test_random_values_that_activate_or_invite_are_secret():
+    digests = ["36b40e776fdd8c88635d2637e270d159", "57871dcb01c0749f5a55ba500f3108a4"]
+    links = ["vnPMcC4PGha-9zwuOG4DH", "UMbhbjBn-zxoPQVpyImz7"]
+    assert judge_values("activation", digests, container="users").secrecy is Secrecy.SECRET
+    assert judge_values("activation", ["by email", "by an administrator"]).secrecy is Secrecy.ORDINARY
+    assert judge_values("invitation_id", links, container="invitations").secrecy is Secrecy.SECRET
+    assert judge_values("invitation_id", links, container="guests", is_key=True).secrecy is Secrecy.ORDINARY
