@@ -18,7 +18,7 @@ from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
 from server.console._approvals.pending import LISTED_MAX, OVERDUE_MS
 from server.installation import Installation
-from server.jobs.digest import ALIKE_SHOWN
+from server.jobs._pending_groups import ALIKE_SHOWN
 
 _HELD: Final = frozenset({"HELD", "AWAITING_AUTHORIZATION", "FINDING_OPEN"})
 _UNKNOWN: Final = frozenset({"OUTCOME_UNKNOWN", "RECONCILING"})

@@ -23,7 +23,7 @@ from server._permissions.operators import approvers_for
 from server.configuration.roles import OperatorVerb
 from server.console._approvals.emergency import ListedEmergency, list_emergencies
 from server.console.rendering import OperatorRequest
-from server.jobs.digest import ALIKE_SHOWN
+from server.jobs._pending_groups import ALIKE_SHOWN
 
 LISTED_MAX: Final = 100
 OVERDUE_MS: Final = 60_000
