@@ -158,9 +158,11 @@ def _gives_more(subject: str, before: Mapping[str, str], after: Mapping[str, str
 
 
 def _is_narrower(name: str, before: str | None, after: str | None) -> bool:
-    if name in ("intents", "sites") and after is not None:
+    if name in ("intents", "sites", "systems", "tables") and after is not None:
         return before is None or set(json.loads(after)) <= set(json.loads(before))
-    return name == "key_approves" and after is not None
+    if name == "until":
+        return before is None
+    return name in ("key_approves", "read_only") and after is not None
 
 
 def _notice(edit: AccessEdit, subject: str, found: list[_Difference], now_ms: int) -> loosening_log.Loosening:
