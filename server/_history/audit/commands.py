@@ -12,7 +12,7 @@ from typing import Final
 from execution.core._plans.groups import is_group, link_of, listed_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import SagaState
-from execution.core.events import EventType, FactType
+from execution.core.events import EventType, FactType, JournalEvent
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView
 from execution.store._commands import journal, registry
@@ -34,6 +34,7 @@ from server._history.change_search import person_behind
 from server._history.lookup import find_status
 from server._permissions.viewer import Viewer
 from server.installation import Installation
+from server.jobs.archive import load_saga_events
 
 _PAGE_COMMANDS: Final = 500
 _INDEXED_MAX: Final = 1_000_000
@@ -148,7 +149,7 @@ class CommandEntries:
             record_id=root.command_id,
         )
         entries = [] if link else [proposed]
-        entries += await self.at.store.read(partial(_decisions, saga, proposed))
+        entries += await _decisions(self.at, saga, proposed)
         if row.written_at_ms is not None:
             approvers = [f"rule {approval.rule}"] if approval.rule else approval.given
             written = replace(proposed, at_ms=row.written_at_ms, event="changed")
@@ -177,12 +178,19 @@ def _outcome(view: CommandView) -> str:
     return f"{outcome}, undone by {view.undone_by}" if view.undone_by else outcome
 
 
-def _decisions(saga: SagaState, proposed: Entry, conn: Connection) -> list[Entry]:
-    """Use the events, because a request keeps only its last state and time."""
+def _decision_events(saga: SagaState, conn: Connection) -> list[JournalEvent]:
     gates = dict.fromkeys(approval.command_id for approval in saga.approvals)
-    events = [event for gate in gates for event in journal.events_of_types(conn, gate, tuple(_DECISION_EVENTS))]
-    if not events:
-        return list(_archived_decisions(saga, proposed))
+    return [event for gate in gates for event in journal.events_of_types(conn, gate, tuple(_DECISION_EVENTS))]
+
+
+async def _decisions(at: Installation, saga: SagaState, proposed: Entry) -> list[Entry]:
+    """Use the events, because a request keeps only its last state and time."""
+    events = await at.store.read(partial(_decision_events, saga))
+    if not events and saga.approvals:
+        archived = await load_saga_events(at, saga.root.command_id)
+        if archived.absent:
+            return list(_approximate_decisions(saga, proposed))
+        events = [event for event in archived.events if event.type in _DECISION_EVENTS]
     entries = []
     for event in events:
         body = json.loads(event.body)
@@ -195,8 +203,8 @@ def _decisions(saga: SagaState, proposed: Entry, conn: Connection) -> list[Entry
     return entries
 
 
-def _archived_decisions(saga: SagaState, proposed: Entry) -> Iterator[Entry]:
-    remark = f"{proposed.remark} Its events are archived, so the time is approximate.".strip()
+def _approximate_decisions(saga: SagaState, proposed: Entry) -> Iterator[Entry]:
+    remark = f"{proposed.remark} Its archive is missing, so the time is approximate.".strip()
     for approval in saga.approvals:
         event = "rejected" if approval.state is ApprovalState.REJECTED else "approved"
         at_ms = approval.decided_at_ms or approval.requested_at_ms

@@ -9,6 +9,7 @@ from server._history.audit.query import AuditQuery
 from server.cli._run.shared_server.saving import save_options
 from server.configuration.loader import load_config
 from server.exits import CommandFailed
+from server.jobs.archive import archive_old_commands
 from tests.connectors import call, connector_home
 from tests.ports import free_port
 from tests.server.people.conftest import URL, editing, rename
@@ -81,6 +82,33 @@ async def test_a_plan_is_approved_once_and_null_and_numbers_differ_from_text(tea
         *columns(rows, "field", "before", "after")
     }
     assert not (await export(team, "invoice"))[0]
+
+
+async def test_an_erased_change_keeps_its_people_and_loses_its_values(team):
+    ann = await team.agent("nightly")
+    single = await approved(team, ann, await ann.propose("shop_sql", rename("private")))
+    plan = await approved(team, ann, await ann.plan(call("crm_sql", **rename("private"))))
+    for status in (single, plan):
+        await team.run("artifact", "erase", status["command_id"], "--yes", "--operator", "olivia")
+    rows, _ = await export(team, "--person", "ann")
+    assert [row["system"] for row in rows if row["event"] == "changed"] == ["shop", "crm"]
+    assert "private" not in str(rows)
+    rows, notes = await export(team, "customer", "1")
+    assert not rows
+    assert "erased or archived: 2." in notes
+
+
+async def test_an_archived_proposal_keeps_its_decision(team):
+    ann = await team.agent("nightly")
+    refused = await ann.propose("shop_sql", rename("x"))
+    await team.run("reject", refused["command_id"], "--reason", "wrong row", "--operator", "ben")
+    await ann.ended(refused)
+    await ann.propose("shop_sql", rename("still waiting", 2))
+    before, _ = await export(team)
+    assert (await archive_old_commands(team.at, -3_600)).commands == 1
+    after, _ = await export(team)
+    assert ("rejected", "ben", "wrong row") in columns(after, "event", "person", "remark")
+    assert columns(after, "time", "event", "person") == columns(before, "time", "event", "person")
 
 
 async def test_the_console_exports_only_what_the_person_may_see(team):
