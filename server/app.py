@@ -27,12 +27,11 @@ from execution.views.status import StatusReader
 from server._connections.database_clock import journal_clock
 from server._connections.journal import mark_postgresql, open_journal
 from server._connections.wakeups import OccasionalSender
-from server.configuration import _restored_people
+from server.configuration import _access_edits, _restored_people
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
 from server.installation import Installation, throttle_rules
-from server.jobs._access_watch import record_waiting_edits
 from server.jobs.restore_check import RestoreCheck
 from server.machine import SystemClock, SystemJitter, UlidGenerator, new_secret
 
@@ -68,9 +67,17 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
             _restored_people.check_confirmed(config.home)
         check = RestoreCheck(config, at.store, at.clock, at.ids)
         async with check.repeating() if config.uses_postgresql else nullcontext():
-            await record_waiting_edits(at)
+            await _record_access_edits(at)
             yield at
-            await record_waiting_edits(at)
+            await _record_access_edits(at)
+
+
+async def _record_access_edits(at: Installation) -> None:
+    """Most commands find none, and do not load the audit trail."""
+    if _access_edits.has_edits(at.config.home):
+        from server.jobs._access_watch import record_waiting_edits
+
+        await record_waiting_edits(at)
 
 
 @asynccontextmanager
@@ -164,9 +171,10 @@ async def _reapply_erasures(config: Config, store: Store, clock: SystemClock) ->
     """Erase content again that a restored backup brought back."""
     from execution.admin.erasure import reapply_erasures
     from execution.store._maintenance.diagnostics import truncate_wal
-    from server.jobs.archive import erase_in_archives
 
     if again := await reapply_erasures(store, clock):
+        from server.jobs.archive import erase_in_archives
+
         emptied = truncate_wal(config.database)
         rest = "" if emptied else "; a copy stays in the write-ahead log while another process reads it"
         for sha256 in again:

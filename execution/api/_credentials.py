@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import cache
 from itertools import repeat
 from operator import eq
 from typing import Final
 
 from execution.api._secrets.key_files import Span, credential_spans
-from execution.api._secrets.scan import secret_spans
 
 CREDENTIAL_MASK: Final = "[redacted:credential]"
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
@@ -22,7 +22,15 @@ def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
         name: The column, setting or variable that holds the text. With a name, the text counts as data, where a plain
             word can be a password and a long random value is a secret. Without one, it may be prose or source code.
     """
-    return _merged(secret_spans(text, name))
+    return _merged(_scanner()(text, name))
+
+
+@cache
+def _scanner() -> Callable[[str, str], Iterable[Span]]:
+    """Its patterns take long to compile, and most commands scan nothing."""
+    from execution.api._secrets.scan import secret_spans
+
+    return secret_spans
 
 
 def _merged(found: Iterable[Span]) -> list[Span]:
@@ -66,4 +74,4 @@ def _replaced(text: str, spans: Iterable[Span], masks: Iterable[str]) -> str:
 
 def contains_credential(text: str) -> bool:
     """Whether `mask_credentials` would change the text."""
-    return any(secret_spans(text, ""))
+    return any(_scanner()(text, ""))

@@ -35,6 +35,7 @@ _EVERY_HOME: Final = (
     "server.jobs.presence",
     "server.jobs.audit",
     "execution.api._read_runner",
+    "execution.api._secrets.scan",
 )
 """Even a module of one role is cheaper here: importing it after the fork would copy many shared pages."""
 
