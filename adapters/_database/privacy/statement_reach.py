@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from adapters._database.statement.text import Fragment, tokenize
 from remit import Rejected
 
-_NAME: Final = re.compile(r"""'(?:[^'\\]|\\.)*+'|--[^\n]*|"((?:[^"]|"")++)"|`([^`]++)`|([^\W\d][\w$]*+)""", re.S)
+_NAME: Final = re.compile(r"""'(?>[^'\\]|\\.)*+'|--[^\n]*|"((?>[^"]|"")++)"|`([^`]++)`|([^\W\d][\w$]*+)""", re.S)
 _WORD: Final = re.compile(r"[^\W\d][\w$]*+")
 _NAMES_MAX: Final = 2_000
 _PLAIN_CHARS_MAX: Final = 5_000
