@@ -128,8 +128,16 @@ people rules all
 people ls
 people remove ann
 people self-approval staging
+people two-approvers shop --deleted-rows 100
+people emergency ann
+people confirm-restore
+bot add nightly --owner ann --system shop --until 90d
+bot ls
+bot renew nightly --until 90d
+bot remove nightly
 sso setup https://id.example.org --client-id remit --use staff=shop
 sso setup --approve dba=shop --lapse-after 4h
+sso group analysts --system shop --read-only
 sso status
 sso confirm ann CODE
 sso unlink ann
