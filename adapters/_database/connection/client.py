@@ -35,6 +35,10 @@ class Database:
         """
         return self._transaction(timeout_s or self.settings.write_timeout_s, is_writer=True)
 
+    def describing_writer(self) -> AbstractAsyncContextManager[Session]:
+        """Open a transaction in which to ask for the writer's rights. Without a writer, the reader stands for it."""
+        return self.reading() if self.settings.read_only else self.writing()
+
     @asynccontextmanager
     async def reading_markers(self) -> AsyncIterator[Session]:
         """Open a transaction that can read the marker table, without locking the database."""

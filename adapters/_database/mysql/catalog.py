@@ -66,7 +66,7 @@ class MysqlCatalog(Catalog):
     async def open(cls, database: Database) -> Self:
         async with database.reading() as session:
             reader = await _privileges(session)
-        async with database.writing() as session:
+        async with database.describing_writer() as session:
             return cls(
                 database_name(database.settings), reader, await _privileges(session), await CascadeRules.of(session)
             )

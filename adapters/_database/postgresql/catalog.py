@@ -217,7 +217,7 @@ class PostgresqlCatalog(Catalog):
     async def open(cls, database: Database) -> Self:
         if database not in _ROLES:  # behind a pooler, a login's name need not be its role's
             roles = []
-            for transaction in (database.reading, database.writing):
+            for transaction in (database.reading, database.describing_writer):
                 async with transaction() as session:
                     roles.append((await session.run("SELECT current_user")).rows[0][0])
             _ROLES[database] = (roles[0], roles[1])

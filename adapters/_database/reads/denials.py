@@ -69,6 +69,8 @@ def _explanation(
 
 def can_test_for_null(settings: Settings, table: Table, column: str) -> bool:
     """Return False if setup has not seen the hidden column, the allow list lacks it, or row security applies."""
+    if settings.read_only and not settings.path:  # on a server, only a writer could read the column
+        return False
     name = (table.schema, table.name, column)
     return settings.leaves_out(*name) and settings.allows(*name) and not table.is_filtered
 

@@ -40,6 +40,9 @@ async def assert_only_reads(desk):
         assert "Ann" in await read("sql", sql="SELECT name FROM users")
         assert "varchar" in (schema := (await read("schema")).lower()) or "character varying" in schema
         assert "hidden-value" not in await read("sql", sql="SELECT password_hash FROM users")
+        tested = await read("sql", sql="SELECT name FROM users WHERE password_hash IS NOT NULL")
+        assert ("Ann" if "path" in section(desk) else "password_hash") in tested, tested
+        assert "unavailable" not in tested
         guess = "SELECT name FROM users JOIN (SELECT 'hidden-value' AS password_hash) AS g USING (password_hash)"
         assert "Ann" not in await read("sql", sql=guess) or "path" in section(desk)
         assert '"is_error": true' in await read("sql", sql="DELETE FROM users")
