@@ -14,6 +14,7 @@ from execution.core._principals import PERSON
 from execution.core.command import SagaState
 from execution.core.events import EventType, FactType, JournalEvent
 from execution.core.states import ApprovalState
+from execution.policy._write_limits import TABLES_PARAMETER
 from execution.proposal import CommandView
 from execution.store._commands import journal, registry
 from execution.store._commands.registry import PageCursor
@@ -47,6 +48,12 @@ _DECISION_EVENTS: Final[dict[EventType, str]] = {
 }
 _UNLISTED: Final = "It has no list of objects, but its request names the table, kind or file."
 _COUNTED: Final = "It counted some objects of this kind without listing them."
+_RESTORED: Final = (
+    "It was unfinished in a restored backup. If it ran before the restore, this time is too late, and its approval "
+    "may be missing."
+)
+_ABOUT_PROPOSER: Final = frozenset({TABLES_PARAMETER, "authority", "chain", "person"})
+"""The parameters that say who asked and what they may change, and not what they asked for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +72,7 @@ class CommandEntries:
     at: Installation
     query: AuditQuery
     viewer: Viewer
+    restores_ms: Sequence[int] = ()
     entries: list[Entry] = field(default_factory=list)
     unsearched: int = 0
     _indexed: set[str] = field(default_factory=set)
@@ -125,7 +133,8 @@ class CommandEntries:
         return None
 
     def _relevance_of_text(self, saga: SagaState) -> _Relevance | None:
-        text = " ".join([saga.root.object_id, saga.root.params, *saga.sealed.values()])
+        params = {key: value for key, value in json.loads(saga.root.params).items() if key not in _ABOUT_PROPOSER}
+        text = " ".join([saga.root.object_id, json.dumps(params, ensure_ascii=False), *saga.sealed.values()])
         text = text.replace("\\n", " ").replace("\\t", " ").replace("\\", "")  # these are JSON documents
         return _Relevance(Match.POSSIBLE, remark=_UNLISTED) if self.query.is_mentioned_in(text) else None
 
@@ -154,6 +163,8 @@ class CommandEntries:
             approvers = [f"rule {approval.rule}"] if approval.rule else approval.given
             written = replace(proposed, at_ms=row.written_at_ms, event="changed")
             written = replace(written, approved_by=", ".join(each.removeprefix(PERSON) for each in approvers))
+            if any(root.created_at_ms < at_ms <= row.written_at_ms for at_ms in self.restores_ms):
+                written = replace(written, remark=f"{_RESTORED} {written.remark}".strip())
             if view.state != "SUCCESS":
                 remark = f"It sent a write and did not succeed, so the change may not have been made. {written.remark}"
                 written = replace(written, match=Match.POSSIBLE, remark=remark.strip())
@@ -174,7 +185,8 @@ def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relev
 
 
 def _outcome(view: CommandView) -> str:
-    outcome = view.state if view.state == "SUCCESS" or not view.ending else f"{view.state}: {view.ending}"
+    cause = (view.error_code or view.ending) if view.ending == "failed" else view.ending
+    outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
     return f"{outcome}, undone by {view.undone_by}" if view.undone_by else outcome
 
 

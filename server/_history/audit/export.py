@@ -16,6 +16,7 @@ from server._history.audit.commands import CommandEntries
 from server._history.audit.entry import Entry
 from server._history.audit.query import AuditQuery
 from server._history.audit.reads import read_entries
+from server._history.audit.restores import restore_times
 from server._history.csv_cells import as_spreadsheet, text_cell
 from server._history.read_log import describe_retention
 from server._permissions.viewer import ADMINISTRATOR, Viewer
@@ -30,17 +31,23 @@ _READS_OF_OBJECT: Final = (
     "possible, whatever its conditions. A read that reached it under another name, such as through a view, a function "
     "or a search, is not listed: export without a name to see every read."
 )
+_RESTORED: Final = (
+    "The journal was restored from a backup or copy at {}. Reads, proposals, approvals and changes between that backup "
+    "and the restore are missing."
+)
 _OUTSIDE: Final = "Reads and changes outside Remit, and rows that only a trigger changed, are not listed."
 
 
 async def audit_csv(at: Installation, query: AuditQuery, viewer: Viewer = ADMINISTRATOR) -> bytes:
     """Return the events that the viewer may see, oldest first."""
-    commands = CommandEntries(at, query, viewer)
+    restores_ms = await at.store.read(restore_times)
+    commands = CommandEntries(at, query, viewer, restores_ms)
     await commands.collect()
     entries = [*await read_entries(at, query, viewer), *commands.entries]
     if viewer.sees_all and not query.name:
         entries += await access_entries(at, query)
     notes = list(_notes(at, query, viewer, commands.unsearched))
+    notes += [_RESTORED.format(format_timestamp(at_ms)) for at_ms in restores_ms if at_ms >= query.since_ms]
     if not entries:
         notes.append(await _explain_nothing(at, query, viewer))
     return await asyncio.to_thread(_as_csv, notes, entries)

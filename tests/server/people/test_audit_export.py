@@ -69,6 +69,16 @@ async def test_a_row_has_its_possible_reads_its_proposals_and_its_changes(team):
     assert 'person is named "anne"' in (await export(team, "--person", "anne"))[1]
 
 
+async def test_a_refused_call_has_its_code_and_does_not_match_the_tables_that_it_may_change(team):
+    await team.run("people", "set", "ann", "--table", "shop:invoice")
+    ann = await team.agent("nightly")
+    await ann.ended(await ann.propose("shop_sql", rename("x")))
+    assert not (await export(team, "invoice", "42"))[0]
+    rows, notes = await export(team, "customer", "1")
+    assert columns(rows, "event", "outcome") == [("proposed", "FAILED: outside_access")]
+    assert "restored" not in notes
+
+
 async def test_a_plan_is_approved_once_and_null_and_numbers_differ_from_text(team):
     ann = await team.agent("nightly")
     to_null = {"statements": [{"sql": "UPDATE customer SET name = NULL WHERE id = 1", "rows": 1}], "title": "Clear"}
