@@ -19,6 +19,7 @@ from server._people.removal import end_access
 from server.configuration._access_edits import configured_access
 from server.configuration._restored_people import FILE_NAME
 from server.configuration.loader import load_settings_as_written
+from server.configuration.settings import Settings
 from server.installation import Installation
 from server.jobs._access_watch import record_changes
 
@@ -73,6 +74,16 @@ async def confirm_people(at: Installation, by: str) -> None:
         partial(record_access_change, at, by=by, action="people confirm-restore", subject="people", details=names)
     )
     (at.config.home / FILE_NAME).unlink(missing_ok=True)
+
+
+def sign_in_steps(settings: Settings) -> list[str]:
+    """Say how the agents of a shared server get access again after a restore."""
+    if not settings.team.is_shared:
+        return []
+    return [
+        f"A restore ends people's sign-ins, so each person must run `remit join {settings.team.url}` again.",
+        "Bots that are in the backup sign in again by themselves.",
+    ]
 
 
 def _apply(at: Installation, pending: PendingRestore, conn: Connection) -> None:

@@ -107,7 +107,7 @@ def restore(
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
     steps = [
         *about_access,
-        "\nWrites are frozen, because Remit cannot know what was sent after the backup.",
+        "\nReads and writes are frozen, because Remit cannot know what was sent after the backup.",
         "If Remit did not run after it, run `remit confirm-move`. Otherwise:",
         "  1. Run `remit checkpoint --restart`, then `remit up`. Wait until the old processes have been stopped for "
         "two minutes.",
@@ -124,7 +124,18 @@ def restore(
         *([text_line(f"The previous home is now {previous}. Do not start it again.")] if previous else []),
         *(text_line(f"Provide {path}: the home needs it, and it is not in the backup.", "yellow") for path in missing),
         *(text_line(with_home(step, folder)) for step in steps),
+        *map(text_line, [] if access["people_unconfirmed"] else _sign_in_steps(folder)),
     )
+
+
+def _sign_in_steps(home: Path) -> list[str]:
+    from server._people.restored_access import sign_in_steps
+    from server.configuration.loader import ConfigError, load_settings_as_written
+
+    try:
+        return sign_in_steps(load_settings_as_written(home))
+    except ConfigError:  # the backup is of a later release
+        return []
 
 
 def _finish_access(home: Path) -> tuple[dict[str, Any], list[str]]:

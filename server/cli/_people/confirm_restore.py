@@ -34,7 +34,7 @@ def confirm_restore(
     A backup can contain people and passkeys that were removed later. Remit does not start until you confirm the list.
     """
     from server._people.operator_config import shell_author
-    from server._people.restored_access import confirm_people, finish_restore
+    from server._people.restored_access import confirm_people, finish_restore, sign_in_steps
     from server.configuration._restored_people import is_unconfirmed
 
     async def run_confirm_restore(at: Installation) -> None:
@@ -50,8 +50,8 @@ def confirm_restore(
             fix = f"See the list without --json, and confirm it with --yes. {_FIX}" if as_json else _FIX
             raise CommandFailed("people_unconfirmed", "The list was not confirmed.", fix)
         await confirm_people(at, author)
-        done = with_home("Confirmed. They have access again once you run `remit up`.", home)
-        output.show({"confirmed": True, "people": people}, text_line(done))
+        done = [with_home("Confirmed. You can run `remit up` now.", home), *sign_in_steps(at.config.settings)]
+        output.show({"confirmed": True, "people": people}, *map(text_line, done))
 
     with_installation(home, run_confirm_restore, urgent=True)
 

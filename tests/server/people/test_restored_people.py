@@ -18,6 +18,7 @@ from tests.server.access.test_own_agents import desk
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import Visitor
 from tests.server.people.conftest import URL, Team, in_both, rename, running_team
+from tests.server.people.test_audit_export import export
 from tests.server.people.test_audit_trail import enroll, trail
 from tests.server.wrapping.conftest import _SERVING
 
@@ -104,6 +105,7 @@ async def test_a_removed_person_and_passkey_cannot_read_renew_or_approve(tmp_pat
         assert await team.approve("ann", others) == "unknown_operator"
         assert (await team.at.status.view(own[0]["command_id"])).ending == "cancelled"
         assert team.names() == team.names("crm") == ["a", "b", "c"]
+        assert (await export(team, "customer"))[1].count("The journal was restored") == 1
     assert [entry[1] for entry in await trail(desk)].count("passkey remove") == 1
     await run(desk, "verify")
 
@@ -137,6 +139,16 @@ async def test_only_the_removed_person_cannot_sign_in_again(desk, damaged):
     assert await renews(desk, *await sign_in(desk, "ben"))
     async with open_installation(load_config(desk.home)) as at:
         assert (await Visitor(console_app(at), ORIGIN).logs_in("ann")).json()["error"] == "not_an_operator"
+
+
+@pytest.mark.parametrize("lost", [False, True], ids=["replaced", "lost"])
+async def test_a_restore_says_that_people_must_join_again(desk, lost):
+    await run(desk, "ls")
+    file = await back_up(desk)
+    if lost:
+        await restore(desk, file, lost=True)
+    words = ("people", "confirm-restore", "--yes") if lost else ("restore", file, "--replace")
+    assert f"`remit join {ORIGIN}`" in " ".join((await desk.asks(*words, as_json=False)).stdout.split())
 
 
 async def test_a_home_that_is_older_than_the_backup_brings_nobody_back(desk, tmp_path):
