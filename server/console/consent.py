@@ -29,11 +29,13 @@ from execution.policy import signed_acts
 from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store._commands.acts import OperatorAct
+from execution.text.timestamps import format_timestamp
 from server._access import connectors, own_agents, tokens
 from server._access.connectors import Consent, ConsentRequest
 from server._access.read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
 from server._access.signing import unsigned_act, verify_act, verify_and_record
 from server._permissions.operators import approvers_within, check_others_approve, check_role, known_operators
+from server.configuration._system_limits import known_systems
 from server.configuration.policy import risk_minimum_of
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
@@ -161,12 +163,19 @@ def _is_own_agent(visit: OperatorRequest) -> bool:
 
 
 def _own_agent_page(visit: OperatorRequest, client: Mapping[str, Any]) -> Response:
+    settings = visit.at.config.settings
+    limits, systems = settings.operator[visit.operator].limits, known_systems(settings).items()
+    tables = {(intent, place): limits.tables_of(system) for system, (intent, places) in systems for place in places}
+    ends_sooner = limits.has_ended(visit.now_ms // 1000 + own_agents.DAYS * 86_400)
     return render_page(
         "consent_own.html",
         visit,
         **client,
         agent=own_agents.agent_name(visit.operator, client["name"]),
         grants=_available_grants(visit),
+        tables=tables,
+        is_read_only=limits.writes == (),
+        until=format_timestamp(limits.until_s * 1000) if limits.until_s and ends_sooner else None,
         days=own_agents.DAYS,
         proposals=own_agents.PROPOSALS,
         may_customize=_is_issuer(visit),

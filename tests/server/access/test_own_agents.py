@@ -20,7 +20,8 @@ from tests.desk import OPERATOR, Desk, _captured, _text
 from tests.operators import key_of
 from tests.ports import free_port
 from tests.server.access.test_connectors import ORIGIN, issuer
-from tests.server.console.visitor import Visitor
+from tests.server.console.visitor import Visitor, text
+from tests.server.people.conftest import editing
 
 pytestmark = pytest.mark.slow
 PEOPLE = f"""
@@ -69,6 +70,21 @@ async def test_the_form_cannot_choose_the_name_the_limits_or_another_system(flow
     assert (claims.sub, publish.resources) == ("agent:ann.claude-code", ("site/blog/*",))
     assert claims.reads == ("publish/blog/default", "publish/blog/parts")
     assert publish.limits.max_uses > 100
+
+
+async def test_the_page_shows_the_limits_of_the_person(desk, flow):
+    async def page_after(*options):
+        assert (await desk.asks("people", "set", "ann", *options)).code == 0
+        return text(await flow.operator.get(await flow.consent_path()))
+
+    page = await page_after("--read-only", "--until", "2m")
+    assert ("blog (read only)" in page, "Until your access ends" in page) == (True, True)
+    assert ("propose changes to" in page, "90 days" in page) == (False, False)
+    page = await page_after("--no-read-only", "--until", "400d")
+    assert ("propose changes to" in page, "90 days" in page, "read only" in page) == (True, True, False)
+    with editing(desk) as settings:
+        settings["operator"]["ann"].update({"intents": ["ticket"], "tables": ["ticket:customer"]})
+    assert "only to these tables: customer" in text(await flow.operator.get(await flow.consent_path()))
 
 
 async def test_the_issuer_refuses_what_a_person_signed_beyond_the_role(flow):
