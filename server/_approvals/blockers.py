@@ -1,6 +1,7 @@
 """Explains what, apart from approval, keeps a command from running, and how to clear it."""
 
 from execution.core._decisions.schedules import long_schedule_of
+from execution.core._person import responsible_person
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState
 from execution.policy.fence import command_scopes
@@ -20,8 +21,22 @@ async def blockers_of(at: Installation, saga: SagaState) -> tuple[str, ...]:
     return (*found, problem) if problem else found
 
 
+def ended_access_problem(at: Installation, saga: SagaState) -> str | None:
+    """Explain that the command's person has reached their end date, which `remit reauthorize` cannot change."""
+    name = responsible_person(saga.root)
+    person = at.config.settings.operator.get(name)
+    if person is None or not person.limits.has_ended(at.clock.now_ms() // 1000):
+        return None
+    return (
+        f"The access of {name} has ended, so this change cannot run. Run `remit cancel {saga.root.command_id}`, "
+        f"or first extend their access with `remit people set {name} --until WHEN`."
+    )
+
+
 async def authorization_problem(at: Installation, saga: SagaState) -> str | None:
-    """Explain why the command needs `remit reauthorize` before its pivot, or return None."""
+    """Explain why the command is not authorized before its pivot, and what helps, or return None."""
+    if ended := ended_access_problem(at, saga):
+        return ended
     root, policy = saga.root, at.catalog.policy_hash(saga.root)
 
     def read_journal(conn: Connection) -> str | None:

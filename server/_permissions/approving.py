@@ -5,7 +5,9 @@ from __future__ import annotations
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.policy._permissions import SIGNED_ACCESS, Action, ownership_refusal, refusal
+from execution.policy.approvers import approvers_so_far
 from server._permissions.operators import approvers_of
+from server.configuration._end_dates import without_ended_access
 from server.configuration.settings import Settings
 
 
@@ -21,6 +23,12 @@ def possible_approvers(settings: Settings, saga: SagaState) -> tuple[str, ...]:
     return tuple(name.removeprefix(PERSON) for name in allowed)
 
 
+def remaining_approvers(settings: Settings, saga: SagaState) -> list[str]:
+    """Return the possible approvers who still have access and have not approved yet."""
+    given = approvers_so_far(saga.approvals[-1]) if saga.approvals else ()
+    return [name for name in possible_approvers(without_ended_access(settings), saga) if PERSON + name not in given]
+
+
 def unconfirmed_signers(settings: Settings, root: Command) -> list[str]:
     """Return who could approve the command if its person confirmed that its agent is theirs."""
     approvers = approvers_of(settings)
@@ -30,7 +38,7 @@ def unconfirmed_signers(settings: Settings, root: Command) -> list[str]:
 
 def whom_to_ask(settings: Settings, saga: SagaState) -> str:
     """Tell someone who cannot approve their own command who can."""
-    names = possible_approvers(settings, saga)
+    names = remaining_approvers(settings, saga)
     if not names:
         return "Nobody else can yet: an administrator can run `remit people invite` or `remit people self-approval`."
     return f"Ask {' or '.join(names)}, at {settings.team.url}/approvals/{saga.root.command_id}"

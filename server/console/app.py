@@ -53,7 +53,7 @@ from server.console.rendering import OperatorRequest, render_page, serve_static
 from server.console.sessions import SessionStore
 from server.exits import CommandFailed
 from server.installation import Installation
-from server.machine import new_secret
+from server.machine import SystemClock, new_secret
 from server.rate_limit import RateLimiter
 from server.transport.forms import BadForm, read_form
 from server.transport.http_guard import (
@@ -304,8 +304,9 @@ class SessionGuard:
             said = _NOT_VERIFIED if fresh and lacks_user_verification(signature) else said
             anew = self._challenges.new()
             return json_response(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
-        if settings.operator[operator].is_locked_out:
-            return _error_response(403, *_LOCKED_OUT)
+        if (person := settings.operator[operator]).is_locked_out:
+            has_ended = person.limits.has_ended(SystemClock().now_ms() // 1000)
+            return _error_response(403, *(_ENDED if has_ended else _LOCKED_OUT))
         self._sessions.end(request.cookies.get(_cookie_name(request), ""))
         section, go = settings.operator[operator], _safe_local_path(form.get("to", "/"))
         has_passkey = any(each.origin == origin for each in section.passkeys)
@@ -480,6 +481,7 @@ _LOCKED_OUT: Final = (
     "sso_required",
     "Your access has lapsed or awaits confirmation. Log in with single sign-on, or ask an administrator.",
 )
+_ENDED: Final = "access_ended", "Your access has ended. Ask an administrator to extend it."
 _OVER: Final = "challenge_over", "The login form expired. Try again."
 
 

@@ -23,7 +23,7 @@ from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
 from server._approvals.call_summary import summarize_call
 from server._history.event_text import event_summary
-from server._permissions.approving import unconfirmed_signers
+from server._permissions.approving import remaining_approvers, unconfirmed_signers
 from server._permissions.policy import refusal_of
 from server._permissions.viewer import Viewer
 from server.configuration.roles import OperatorVerb, verbs_of
@@ -138,6 +138,7 @@ _TEMPLATES.globals |= {
     "explain": explain_transport_error,
     "gist": event_summary,
     "person_of": person_of,
+    "remaining_approvers": remaining_approvers,
     "unconfirmed_signers": unconfirmed_signers,
     "requester_of": requester_of,
     "undo_requester_of": undo_requester_of,

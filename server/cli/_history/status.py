@@ -93,12 +93,16 @@ def why(
 ) -> None:
     """Explain a command's state and what to do next. Uses the same exit codes as `status`."""
     from execution.views.causes import causes_of
+    from server._approvals.blockers import ended_access_problem
 
     async def run_why(at: Installation) -> int:
         view = await find_status(at, command)
-        text = " ".join((describe_command(view), *causes_of(await saga_of(at, view.command_id))))
+        saga = await saga_of(at, view.command_id)
+        text = " ".join((describe_command(view), *causes_of(saga)))
         stops = await _blocking_restrictions(at, view)
         following = next_operator_step(view, stops)
+        if not view.reviews and {"AWAITING_APPROVAL", "AWAITING_AUTHORIZATION"} & {view.state, *view.blockers}:
+            following = ended_access_problem(at, saga) or following
         data: dict[str, Any] = {
             "command_id": view.command_id,
             "state": view.state,

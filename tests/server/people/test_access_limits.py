@@ -9,8 +9,10 @@ from server._permissions.operators import may_approve
 from server.agent_api.callers import TokenFile
 from server.agent_api.tools import IncomingToolCall
 from server.configuration.loader import load_config
+from server.console.app import console_app
 from tests.connectors import ConnectorAgent, call, message
-from tests.server.people.conftest import editing, rename, running_team
+from tests.server.console.visitor import Visitor, text
+from tests.server.people.conftest import URL, editing, rename, running_team
 
 READ = "query_shop_sql", {"arguments": {"sql": "SELECT count(*) FROM invoice"}}
 SCHEMA = """
@@ -21,8 +23,8 @@ INSERT INTO invoice VALUES (1, 3, 10);
 """
 
 
-def sql(text):
-    return {"statements": [{"sql": text, "rows": 1}], "title": "A change"}
+def sql(statement):
+    return {"statements": [{"sql": statement, "rows": 1}], "title": "A change"}
 
 
 def in_shop(team, script):
@@ -124,6 +126,11 @@ async def test_after_the_end_date_a_person_neither_reads_nor_writes_nor_approves
     assert await team.approve("ann", colleagues) == "role_missing"
     renewal = ("token", "issue", "--agent", "nightly", "--decision", claims.dec, "--operator", "olivia")
     assert (await team.desk.asks(*renewal)).error == "decision_expired"
+    assert (await Visitor(console_app(team.at), URL).logs_in("ann")).json()["error"] == "access_ended"
+    page = text(await (await team.console("ben")).proposal(own))
+    assert ("The access of ann has ended" in page, "remit reauthorize" in page) == (True, False)
+    assert "access of ann has ended" in (await team.desk.asks("why", own["command_id"])).document["next"]
+    assert "Ask ben." in text(await (await team.console("dan")).proposal(colleagues))
     assert await team.approve("ben", own) is None
     assert (await team.run("people", "ls")).document["people"][0]["state"] == "ended"
     await team.desk.asks("watch", own["command_id"])

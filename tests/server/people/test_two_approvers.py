@@ -49,6 +49,13 @@ async def test_many_rows_need_two_people_and_no_rule_approves_them(team):
     await needs_one(team, agent, await agent.propose("crm_sql", rename_all("z")))
 
 
+async def test_the_proposer_is_not_told_to_ask_someone_who_has_approved(team):
+    await team.run("people", "two-approvers", "shop", "--rows", "2")
+    status = await (await team.agent("helper")).propose("shop_sql", rename_all("y"))
+    assert await team.approve("ben", status) is None
+    assert "Ask ann." in text(await (await team.console("dan")).proposal(status))
+
+
 async def test_a_plan_counts_its_calls_together(team):
     agent = await team.agent("writer")
     await team.run("people", "two-approvers", "shop", "--rows", "1")
