@@ -96,6 +96,7 @@ async def test_released_plans_finish_and_are_undone_and_a_folder_rule_still_appr
     ids = await write_history(old, proposals, relay)
 
     desk = WrapDesk(old.path)
+    assert (await desk.asks("migrate")).code == 0
     async with desk.serving(token=False) as served:
         agent = Planner(desk, served.send, served.tools)
         for name in ("waiting", "waiting plan"):
