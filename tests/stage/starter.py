@@ -46,6 +46,7 @@ _HARMLESS = (
     *("PYTHONPATH", "PYTHONUNBUFFERED", "PYTHONDONTWRITEBYTECODE", "LD_LIBRARY_PATH"),
     *("PYTHON_VERSION", "PYTHON_SHA256"),  # set by container images
 )
+_KNOWN_HOOKS = ("_remit.platform", "_remit._platform", "tests.stage.starter")  # the second is in earlier releases
 _TEMPORARY = tempfile.gettempdir()
 _PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
@@ -130,7 +131,7 @@ def _program_of(args, options):
     if not isinstance(args, list | tuple) or not args or any(options.get(name) for name in special):
         return None
     before_exec = options.get("preexec_fn")
-    if before_exec and before_exec.__module__ not in ("_remit.platform", "tests.stage.starter"):
+    if before_exec and before_exec.__module__ not in _KNOWN_HOOKS:
         return None
     words = [os.fsdecode(word) for word in args]
     rest = words[1:] if words[0] == sys.executable else words if words[0] in SCRIPTS else []
