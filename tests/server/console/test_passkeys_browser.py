@@ -66,7 +66,8 @@ async def alert_link(world, office, command_id):
             open_installation(load_config(office.home)) as at,
             contextlib.aclosing(build_adapters(at)) as outside,
         ):
-            (alert,) = await digest.claim_due_alerts(at, world.clock.now_ms() + digest.WRITTEN_WITHIN_MS)
+            due = await digest.claim_due_alerts(at, world.clock.now_ms() + digest.WRITTEN_WITHIN_MS)
+            (alert,) = (each for each in due if each.kind != "access.changed")
             await AlertSender(ports=outside.ports, ids=at.ids, config=at.config, names=("slack",)).alert(alert)
     return re.search(rf"https?://[\w.:]+/approvals/{command_id}", chat.requests[0].decode())[0]
 
