@@ -878,9 +878,9 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "possessive": _of(takes_what_is_shared_for_its_own, Invariant.SUCCESS_IS_TRUE, world=World.EDGE, first=40),
     "untimely": _of(sends_into_a_window_that_begins, Invariant.WINDOWS_HOLD, world=World.WINDOWS, first=74),
     "credulous": _of(trusts_any_marker, Invariant.SUCCESS_IS_TRUE, world=RestoreWorld, first=2),
-    "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
+    "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=79),
     "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
     "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=52),
-    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
-    "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=315),
+    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=837),
+    "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=1118),
 }

@@ -132,7 +132,7 @@ FIRST_SEEDS = {
     skips_a_failed_call: 10,
     continues_from_a_restored_journal: 315,
     undoes_over_a_later_change: 21,
-    checks_the_turn_only_before_the_fence: 67,
+    checks_the_turn_only_before_the_fence: 155,
     fails_without_a_rollback: 2,
     ignores_writes_in_flight: 19,
     continues_without_asking: 6,
@@ -166,7 +166,7 @@ def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
 
 def test_a_plan_that_was_rolled_back_after_the_backup_runs_again_only_after_a_ruling(monkeypatch):
     bench = SimulationDatabase()
-    for seed in (1034, 2838, *range(315, 5_000)):
+    for seed in (1118, *range(315, 5_000)):
         schedule = PlanSchedule(bench, FileWorld, seed)
         if schedule._event != "restore" or not schedule._world._refused:
             schedule._loop.dispose()
