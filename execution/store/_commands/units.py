@@ -19,7 +19,7 @@ from sqlalchemy import Connection, select
 from sqlalchemy.exc import IntegrityError
 
 from capabilities.scope import still_permits
-from execution.core._person import person_of
+from execution.core._person import PERSON_PARAMETER, person_of
 from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.core.unit_of_work import CommitUnit, Fence
@@ -270,7 +270,8 @@ def _write_units(
 def _people_of_new_roots(units: Sequence[CommitUnit]) -> Iterator[rows.Values]:
     for unit in units:
         for row in unit.new_commands:
-            if row.parent_id is None and (person := person_of(row)):
+            may_have_person = row.parent_id is None and f'"{PERSON_PARAMETER}"' in (row.params or "")
+            if may_have_person and (person := person_of(row)):
                 yield row.command_id, person
 
 
