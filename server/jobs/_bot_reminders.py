@@ -21,7 +21,8 @@ async def bot_alerts(at: Installation, now_ms: int) -> list[Alert]:
     due = [bot for bot in await list_bots(at) if bot.is_due]
     if not due or await at.store.read(lambda conn: schedule.last_start_ms(conn, _JOB, now_ms)) > now_ms - _EVERY_MS:
         return []
-    if not await at.store.transact(partial(schedule.claim_job, name=_JOB, now_ms=now_ms, every_ms=_EVERY_MS)):
+    claim = partial(schedule.claim_job, name=_JOB, now_ms=now_ms, every_ms=_EVERY_MS)
+    if not await at.store.transact(claim, locks=schedule.LOCKS):
         return []
     owners = ", ".join(sorted({bot.owner for bot in due}))
     subject = "your bot needs" if len(due) == 1 else "your bots need"
