@@ -20,9 +20,9 @@ pytestmark = pytest.mark.slow
 MACOS = """
 import os, pathlib, socket, time
 del time.CLOCK_BOOTTIME, os.fdatasync, socket.TCP_INFO, socket.TCP_USER_TIMEOUT
-from _remit import _platform
-_platform._libc_function = lambda name: None
-_platform.BOOT_ID = _platform.MOUNTS = _platform.PROCESSES = pathlib.Path("/nonexistent")
+from _remit import platform
+platform._libc_function = lambda name: None
+platform.BOOT_ID = platform.MOUNTS = platform.PROCESSES = pathlib.Path("/nonexistent")
 """
 WINDOWS = """
 import asyncio, os, signal, sys, time
