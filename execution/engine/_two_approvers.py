@@ -44,7 +44,13 @@ async def reason_for_two(drive: LeasedSaga, subject: Mapping[str, Any] | None) -
 
 async def lacks_second_approver(drive: LeasedSaga, approval: Approval) -> bool:
     """Whether one person or a rule gave an approval that needs two people. `approval_problem` verifies who signed."""
-    return len(approval.given) < 2 and bool(await reason_for_two(drive, full_subject(drive.saga, approval)))
+    if len(approval.given) >= 2 or not drive.env.size_limits():
+        return False
+    try:
+        subject = full_subject(drive.saga, approval)
+    except ValueError:  # it was altered in the journal, so nothing is known about its size
+        subject = None
+    return bool(await reason_for_two(drive, subject))
 
 
 async def check_second_approver(drive: LeasedSaga, command_id: str) -> None:
