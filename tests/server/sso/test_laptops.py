@@ -67,7 +67,7 @@ async def test_colleagues_work_without_invitations_until_the_provider_withdraws_
         ben.window.click(f'form[action="/approvals/{command_id}"] button')
         wait_until(lambda: shop.execute("SELECT credit FROM customer").fetchall() == [(5,)], timeout_s=120)
         assert "sso_provider_responds" in (await desk.asks("doctor")).stdout
-        assert "15m" in (await desk.asks("sso", "status", as_json=False)).stdout
+        assert "7d" in (await desk.asks("sso", "status", as_json=False)).stdout
         assert CLIENT_SECRET not in server.log.read_text()
 
         assert desk.remit("sso", "unlink", "ben").code == 0
