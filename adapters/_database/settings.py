@@ -14,6 +14,7 @@ from remit import Secret
 
 MARKER_TABLE: Final = "remit_writes"
 PASSWORD_IN_URL: Final = "url must not contain a password; use reader_password_file and writer_password_file"  # noqa: S105 - a message
+_MYSQL_SCHEMES: Final = ("mysql://", "mariadb://")
 POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
 """PostgreSQL's own settings, such as `role`, have no dot."""
 
@@ -24,6 +25,7 @@ class Settings(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
     url: str = Field(default="", description="The postgresql://, mysql:// or mariadb:// URL, without a login.")
+    read_url: str = Field(default="", description="The URL of a replica for agents' queries, without a login.")
     path: str = Field(default="", description="The absolute path of the SQLite file.")
     reader: str = Field(default="", description="The login for reads and previews.")
     reader_password: Secret | None = None
@@ -77,12 +79,30 @@ class Settings(BaseModel):
         self.location.validate()
         return self
 
+    @model_validator(mode="after")
+    def _validate_replica(self) -> Self:
+        if not self.read_url:
+            return self
+        if self.path or self.read_only:
+            raise ValueError("read_url cannot be used with path (SQLite) or read_only")
+        if self.read_url.startswith(_MYSQL_SCHEMES) != self.url.startswith(_MYSQL_SCHEMES):
+            raise ValueError("read_url and url must name the same kind of database")
+        try:
+            self.model_copy(update={"url": self.read_url}).location.validate()
+        except ValueError as error:
+            raise ValueError(f"read_url is not valid: {error}") from None
+        return self
+
+    def for_replica(self) -> Settings:
+        """Return the settings with which the same logins connect to `read_url`."""
+        return self.model_copy(update={"url": self.location.replica_url(), "read_url": ""})
+
     @property
     def kind(self) -> str:
         """The name of the folder that holds this database's own code."""
         if self.path:
             return "sqlite"
-        return "mysql" if self.url.startswith(("mysql://", "mariadb://")) else "postgresql"
+        return "mysql" if self.url.startswith(_MYSQL_SCHEMES) else "postgresql"
 
     @property
     def logins(self) -> list[tuple[bool, str]]:
@@ -169,6 +189,10 @@ class Location(Part):
     @abstractmethod
     def is_remits(self, name: tuple[str, ...]) -> bool:
         """Return whether setup created this schema, table or column."""
+
+    def replica_url(self) -> str:
+        """Return `read_url`, with whatever a replica shares with the primary's URL."""
+        return self.settings.read_url
 
     def is_any_listed(self, names: set[str], entries: tuple[str, ...]) -> bool:
         """Return whether one of the dotted names is among the entries."""

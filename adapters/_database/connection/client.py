@@ -16,13 +16,21 @@ from remit import Rejected, Unavailable
 
 
 class Database:
-    """One database. Connections are opened on first use."""
+    """One database. Connections are opened on first use.
+
+    Attributes:
+        replica: The client of `read_url`. Previews and writes must not rely on its rows, which can be out of date.
+    """
+
+    replica: Database | None = None
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self._session_type = Session.of(settings.kind)
         self._reader = self._session_type.engine(settings, is_writer=False)
         self._writer = self._session_type.engine(settings, is_writer=True)
+        if settings.read_url:
+            self.replica = Database(settings.for_replica())
 
     def reading(self, timeout_s: float | None = None) -> AbstractAsyncContextManager[Session]:
         """Open a read-only transaction on one snapshot, as the reader. Raises Rejected or Unavailable."""
@@ -57,6 +65,8 @@ class Database:
         """Close the idle connections."""
         await self._reader.dispose()
         await self._writer.dispose()
+        if self.replica:
+            await self.replica.aclose()
 
     def _privileged(self, timeout_s: float | None = None) -> AbstractAsyncContextManager[Session]:
         """Without logins, Remit itself limits the reader, and can lift those limits."""

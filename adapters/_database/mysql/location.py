@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from adapters._database.mysql.address import DEFAULT_PORT, parse_address
 from adapters._database.mysql.names import database_name, is_own_name, own_name
@@ -42,6 +43,12 @@ class MysqlLocation(Location):
         port = "" if address.port == DEFAULT_PORT else f":{address.port}"
         place = "this machine" if address.socket else address.host + port
         return f"{self.product} database {address.database} on {place}"
+
+    def replica_url(self) -> str:
+        """Return `read_url`, with the primary's account host and its place for the procedure and the views."""
+        primary = parse_address(self.settings.url)
+        replica = parse_address(self.settings.read_url)
+        return replace(replica, login_host=primary.login_host, remit_database=primary.remit_database).url
 
     def is_remits(self, name: tuple[str, ...]) -> bool:
         """Return whether this is a marker table or a masking view, or one of their columns."""

@@ -13,6 +13,7 @@ from adapters._database.settings import Settings
 _HARMLESS: Final = frozenset(
     {"USAGE", "SELECT", "EXECUTE", "REFERENCES", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
     | {"SHOW VIEW", "SHOW DATABASES", "SHOW_ROUTINE", "SHOW CREATE ROUTINE", "REPLICATION CLIENT", "BINLOG MONITOR"}
+    | {"SLAVE MONITOR", "REPLICA MONITOR"}
 )
 _SYSTEM_SCHEMAS: Final = ("mysql", "performance_schema", "sys")
 _COLUMN_RIGHTS: Final = """
