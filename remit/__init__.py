@@ -46,7 +46,7 @@ if TYPE_CHECKING:
         Step,
         Unavailable,
     )
-    from execution.core._calls.changes import Change, ChangeAction, ChangeList
+    from execution.core._calls.changes import Change, ChangeAction, ChangeList, DecimalText
     from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core.outcomes import (
         Absent,
@@ -81,6 +81,7 @@ __all__ = [
     "Conflict",
     "Connector",
     "Context",
+    "DecimalText",
     "DefinitionError",
     "Done",
     "Effect",

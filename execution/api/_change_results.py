@@ -15,7 +15,7 @@ from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.all_changes import pack
-from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue
+from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue, field_json
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
@@ -156,4 +156,4 @@ def _as_text(value: ChangeValue) -> str:
 
 
 def _field(fields: Mapping[str, Any], name: str) -> str | None:
-    return json.dumps(fields[name], ensure_ascii=False, sort_keys=True, default=str) if name in fields else None
+    return field_json(fields[name]) if name in fields else None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,7 +10,7 @@ from uuid import UUID
 
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.changes import Change, ChangeAction, ChangeValue
+from execution.core._calls.changes import Change, ChangeAction, ChangeValue, field_json
 from execution.core._calls.check_fields import DIFF_FIELD
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
@@ -115,7 +114,7 @@ def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:
 
 def _value_lines(sign: str, value: ChangeValue) -> list[str]:
     if isinstance(value, Mapping):
-        return [f"{sign}{name}: {json.dumps(each, ensure_ascii=False)}" for name, each in value.items()]
+        return [f"{sign}{name}: {field_json(each)}" for name, each in value.items()]
     return [sign + line for line in (value or "").splitlines()]
 
 

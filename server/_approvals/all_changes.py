@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from execution.core._calls.all_changes import count_cut_values, unpack
-from execution.core._calls.changes import Change
+from execution.core._calls.changes import Change, field_json
 from execution.engine._group_preview import Preview
 from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
@@ -34,7 +34,7 @@ def fields_of(change: Change) -> Iterator[tuple[str, str, str]]:
     """Yield each field's name and its values as JSON. An empty value means that the field is not on that side."""
     before, after = (as_fields(each) for each in (change.before, change.after))
     for name in {**before, **after}:
-        old, new = (json.dumps(side[name], ensure_ascii=False) if name in side else "" for side in (before, after))
+        old, new = (field_json(side[name]) if name in side else "" for side in (before, after))
         yield name, old, new
 
 

@@ -11,10 +11,11 @@ import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from execution.core._calls.all_changes import DecimalText
-from execution.core._calls.changes import Change
+from execution.core._calls.changes import Change, DecimalText
 from execution.text.invisible_chars import escape_invisible
 
+_EXACT_DIGITS_MAX: Final = 15
+"""A spreadsheet rounds a longer number, so it is written as text."""
 _NULL: Final = "NULL"
 _FORMULA_OR_NUMBER: Final = re.compile(r"[=+\-@']|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
 
@@ -40,7 +41,10 @@ def value_cell(value: object) -> str:
     if value is None:
         return _NULL
     text = value if isinstance(value, str) else json.dumps(value)
-    if isinstance(value, int | DecimalText) or (isinstance(value, float) and math.isfinite(value)):
+    if isinstance(value, int | DecimalText):
+        digits = text.partition("e")[0].replace(".", "").strip("-0")
+        return text if len(digits) <= _EXACT_DIGITS_MAX else f"'{text}"
+    if isinstance(value, float) and math.isfinite(value):
         return text
     escaped = text_cell(text)
     return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped

@@ -19,6 +19,8 @@ pytestmark = pytest.mark.xdist_group("compat")
 NOTES = """
 CREATE TABLE note (id integer PRIMARY KEY, body text, updated_at timestamp);
 INSERT INTO note VALUES (1, 'first', NULL), (2, 'second', NULL), (3, 'third', NULL);
+CREATE TABLE fee (id integer PRIMARY KEY, amount numeric(8, 2));
+INSERT INTO fee VALUES (1, 7.50);
 """
 SQLITE_TRIGGER = """
 CREATE TRIGGER touch AFTER UPDATE OF body ON note
@@ -59,12 +61,14 @@ async def test_released_database_changes_finish_and_are_undone(release, db, tmp_
         "undoing": arguments("UPDATE note SET body = 'to be undone' WHERE id = 3"),
         "waiting update": arguments("UPDATE account SET balance = balance + 30 WHERE id = 2"),
         "waiting trigger": arguments("UPDATE note SET body = 'Grüße' WHERE id = 2"),
+        "waiting decimal": arguments("UPDATE fee SET amount = amount + 1 WHERE id = 1"),  # signed with quotes
         "waiting pair": arguments("DELETE FROM customer WHERE id = 2", "INSERT INTO account VALUES (4, 6)"),
     }
     calls = {name: ("shop_sql", change) for name, change in changes.items()}
 
     async with upgraded(old, calls) as (agent, finished):
         assert db.sql("SELECT id, balance FROM account ORDER BY id") == [(1, 70), (2, 40), (3, 5), (4, 6)]
+        assert db.sql("SELECT amount FROM fee") == [(8.5,)]
         assert db.sql("SELECT body FROM note ORDER BY id") == [("edited",), ("Grüße",), ("third",)]
         assert (db.sql("SELECT id FROM customer"), db.sql("SELECT id FROM message")) == ([(1,)], [])
         await undo_all(agent, finished)

@@ -13,6 +13,7 @@ from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, shown_
 from adapters._database.rows.geometry import as_coordinates
 from adapters._database.settings import literal
 from adapters._database.statement.text import Fragment
+from remit import DecimalText
 
 _ATTEMPT_TIMEOUT_MS: Final = 5000
 
@@ -47,6 +48,8 @@ class PostgresqlDialect(Dialect):
             return as_coordinates(value)
         if column.base == "boolean":
             return value == "true"
+        if column.base in ("numeric", "real", "double precision"):
+            return DecimalText(value)
         return shown_integer(value) if column.base in ("smallint", "integer", "bigint") else value
 
     def varies(self, text: Fragment, column: Column | None = None) -> bool:

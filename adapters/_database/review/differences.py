@@ -10,6 +10,8 @@ from decimal import Decimal
 from difflib import SequenceMatcher
 from typing import Any, Final
 
+from remit import DecimalText
+
 _KEYS_MAX: Final = 40
 _ITEMS_MAX: Final = 1_000
 _LONG_CHARS: Final = 200
@@ -86,7 +88,7 @@ def _shown(value: Any) -> Any:
     if isinstance(value, list):
         return [_shown(each) for each in value]
     if isinstance(value, Decimal):
-        return float(value) if Decimal(repr(float(value))) == value else str(value)
+        return float(value) if Decimal(repr(float(value))) == value else DecimalText(value)
     return value
 
 

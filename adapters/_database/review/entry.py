@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from dataclasses import dataclass, replace
-from decimal import Decimal
 from functools import lru_cache
 from typing import Any, Final
 
@@ -18,10 +16,6 @@ from remit import Change
 
 NEW_VALUE_CHARS_MAX: Final = 10_000
 _OLD_VALUE_CHARS_MAX: Final = 1_000
-_FRACTION_TYPES: Final = ("numeric", "decimal", "real", "float", "double", "double precision")
-_DECIMAL: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
-_EXACT_DIGITS_MAX: Final = 15
-"""A spreadsheet rounds a longer number."""
 
 
 @dataclass
@@ -70,12 +64,6 @@ class Entries:
             irreversible=irreversible,
         )
 
-    def for_download(self, change: RowChange) -> Change:
-        """Like `of`, but a decimal is a number. On the page it is text, which keeps its digits in JSON."""
-        entry = self.of(change)
-        before, after = (_with_decimals(change.table, side) for side in (entry.before, entry.after))
-        return replace(entry, before=before, after=after)
-
     def _values(self, table: Table, row: Row, names: tuple[str, ...]) -> dict[str, Any]:
         return {name: shown(self.labels.dialect, table, name, row[name], sys.maxsize) for name in names}
 
@@ -110,18 +98,6 @@ class Entries:
                 after[name] = "<the earlier value, left out>"
             if before is not None:
                 before[name] = "<left out>"
-
-
-def _with_decimals(table: Table, fields: Any) -> Any:
-    if fields is None:
-        return None
-    return {name: Decimal(value) if _is_decimal(table, name, value) else value for name, value in fields.items()}
-
-
-def _is_decimal(table: Table, name: str, value: object) -> bool:
-    if not (name in table.columns and table.columns[name].base in _FRACTION_TYPES and isinstance(value, str)):
-        return False
-    return bool(_DECIMAL.fullmatch(value)) and len(value.replace(".", "").strip("-0")) <= _EXACT_DIGITS_MAX
 
 
 def _json_columns(table: Table) -> list[str]:

@@ -62,7 +62,7 @@ def list_changes(
         tuple(changes),
         notes=notes,
         summary=_sentences(findings),
-        all_changes=tuple(map(entries.for_download, every)) if is_listed else (),
+        all_changes=tuple(map(entries.of, every)) if is_listed else (),
     )
 
 

@@ -13,6 +13,7 @@ from adapters._database.rows.catalog import Column, Table
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Statement, parse
 from adapters._database.statement.text import Fragment, fold
+from remit import DecimalText
 
 Stored = str | None
 SEQUENCE_FUNCTIONS: Final = frozenset({"nextval", "currval", "lastval"})
@@ -133,4 +134,4 @@ def column_list(names: Sequence[str], alias: str = "") -> str:
 
 def shown_integer(text: str) -> int | str:
     """Return an integer as a number, or as text if many JSON readers would round it."""
-    return int(text) if abs(int(text)) < 2**53 else text
+    return int(text) if abs(int(text)) < 2**53 else DecimalText(text)

@@ -10,17 +10,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
-from execution.core._calls.changes import Change, ChangeAction, ChangeValue
+from execution.core._calls.changes import Change, ChangeAction, ChangeValue, DecimalText, is_decimal
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD
 
 PACKED_BYTES_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = (1_000, 100, 10)
 """If the list is too large, its values are cut at the first of these lengths that makes it fit."""
 _CUT_MARK: Final = "…"
-
-
-class DecimalText(str):
-    """A decimal number, with all the digits that it was given."""
 
 
 def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
@@ -51,8 +47,10 @@ def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> obj
     if value is None or isinstance(value, int | float):
         return value
     if isinstance(value, Decimal):
-        return [format(value, "f")]  # no other field is stored as a list
+        return [format(value, "f")]  # only a number is stored as a list
     text = mask(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=str))
+    if is_decimal(value) and text == value:
+        return [text]
     return text if len(text) <= chars_max else text[:chars_max] + _CUT_MARK
 
 
@@ -76,7 +74,7 @@ def count_cut_values(changes: Iterable[Change]) -> tuple[int, int]:
     """Return how many values of an unpacked list were cut, and how many characters each has kept."""
     sides = (side for change in changes for side in (change.before, change.after))
     values = (value for side in sides for value in (side.values() if isinstance(side, Mapping) else [side]))
-    texts = [value for value in values if isinstance(value, str)]
+    texts = [value for value in values if isinstance(value, str) and not isinstance(value, DecimalText)]
     kept = max(map(len, texts), default=0) - len(_CUT_MARK)  # only a cut value is longer than the limit
     if kept not in _VALUE_CHARS_MAX:
         return 0, 0

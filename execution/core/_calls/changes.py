@@ -3,14 +3,34 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from execution.core.events import canonical
 
 ChangeValue = str | Mapping[str, Any] | None
+_NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[+-]?[0-9]+)?")
+
+
+class DecimalText(str):
+    """A number in a field of a `Change`, with all its digits, such as `DecimalText("19.90")`.
+
+    People see it without quotes. In JSON for agents it is a string, so that no parser rounds it. Text that is not a
+    number, such as `NaN`, keeps its quotes.
+    """
+
+
+def is_decimal(value: object) -> bool:
+    """Whether a value is a `DecimalText` that can be shown without quotes."""
+    return isinstance(value, DecimalText) and _NUMBER.fullmatch(value) is not None
+
+
+def field_json(value: object) -> str:
+    """Return a field's value as people see it. Only text has quotes, so `"5"` differs from `5`."""
+    return str(value) if is_decimal(value) else json.dumps(value, ensure_ascii=False, sort_keys=True, default=str)
 
 
 class ChangeAction(StrEnum):

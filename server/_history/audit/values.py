@@ -7,8 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core._calls.all_changes import DecimalText
-from execution.core._calls.changes import Change
+from execution.core._calls.changes import Change, DecimalText
 from execution.views._change_lists import PAST
 from execution.views._changed_objects import ChangedObject, is_counted
 from server._history.audit.entry import Entry

@@ -1,18 +1,22 @@
 """The list of all changes says what it has cut, and its download keeps nulls, numbers and text apart."""
 
+import asyncio
 import csv
 import io
+import json
 import random
 
 import pytest
 
 from execution.core._calls.all_changes import pack, unpack
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD
-from remit import Change, ChangeAction
-from server._approvals.all_changes import as_csv, cut_values_note
+from remit import Change, ChangeAction, DecimalText
+from server._approvals.all_changes import as_csv, cut_values_note, fields_of
 from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.test_write_cases import home_for
 from tests.adapters.database.wrapping import change
 from tests.adapters.database.writing import Writer, numbers
+from tests.connectors import connected
 from tests.server.console.visitor import text
 from tests.server.people.conftest import rename, running_team
 
@@ -36,6 +40,8 @@ def downloaded(changes):
         *[(None, "NULL"), ("null", "'null"), ("NULL", "'NULL"), ("'NULL", "''NULL"), ("", "")],
         *[(5, "5"), (-5, "-5"), (-0.5, "-0.5"), ("5", "'5"), (True, "true"), ("true", "'true")],
         *[("=1+1", "'=1+1"), ("-1+A1", "'-1+A1"), ("a;=A1", "a;'=A1"), (float("-inf"), "'-Infinity")],
+        *[(DecimalText("-7.50"), "-7.50"), (DecimalText("=1+1"), "'=1+1")],
+        *[(DecimalText("1234567890123456.7"), "'1234567890123456.7"), (2**53 + 1, "'9007199254740993")],
         (["=A1"], '["=A1"]'),
     ],
 )
@@ -50,6 +56,25 @@ async def test_a_decimal_is_a_number_in_the_download_and_text_of_digits_is_not(d
     amount = "-7.5" if db.is_sqlite else "-7.50"
     cells = downloaded(proposed.preview.changes.all_changes)
     assert cells == {"id": "1", "amount": amount, "code": "'-7.50", "note": "NULL"}
+
+
+@on_all_databases
+async def test_the_approver_sees_numbers_without_quotes_and_text_of_digits_with_them(db, tmp_path):
+    db.sql("CREATE TABLE fee (id bigint PRIMARY KEY, amount decimal(8, 2), rate double precision, code text)")
+    desk = await asyncio.to_thread(home_for, db, tmp_path)
+    async with connected(desk) as agent:
+        waiting = await agent.propose(
+            "shop_sql", change("INSERT INTO fee VALUES (9007199254740993, 7.50, 0.25, '7.50')")
+        )
+        diff = json.loads(await agent.page(waiting))["diff"]
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+    amount = "7.5" if db.is_sqlite else "7.50"
+    assert diff[-4:] == ["+id: 9007199254740993", f"+amount: {amount}", "+rate: 0.25", '+code: "7.50"']
+
+
+def test_the_list_of_all_changes_shows_only_numbers_without_quotes():
+    (row,) = stored([created(a=DecimalText("7.50"), b="7.50", c=DecimalText("NaN"), d=DecimalText("1\n+e: 2"))])
+    assert [after for _, _, after in fields_of(row)] == ["7.50", '"7.50"', '"NaN"', r'"1\n+e: 2"']
 
 
 def test_cut_values_are_counted_at_the_length_that_made_the_list_fit():

@@ -16,6 +16,7 @@ from adapters._database.mysql.text import unescaped
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.dialect import Misfit, shown_integer
 from adapters._database.rows.geometry import as_coordinates
+from remit import DecimalText
 
 _INTEGER_BITS: Final = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 _SIZE_BITS: Final = {"tiny": 8, "": 16, "medium": 24, "long": 32}
@@ -97,6 +98,9 @@ class _Decimal(ValueType):
         if "unsigned" in self.declared and value.startswith("-"):
             raise Misfit(_OUT_OF_RANGE)
         return value
+
+    def show(self, value: str) -> str | float:
+        return DecimalText(value)
 
 
 class _Float(_Decimal):
