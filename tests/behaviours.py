@@ -79,7 +79,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "reject.because": Behaviour(
             sentence="Agents are told why an approver said no: a code of a closed list, and the approver's words.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "law.pivot": Behaviour(
             sentence="A step that fails for good after the pivot never unpublishes.",
@@ -127,7 +127,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "approval.one-open": Behaviour(
             sentence="One gate asks one question at a time, whoever asks at the same moment.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "approval.forged": Behaviour(
             sentence="A yes that no operator who may approve has signed publishes nothing, whatever the database says.",
@@ -171,11 +171,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "approval.withdrawn": Behaviour(
             sentence="A yes that is taken back is asked for anew; after its effect was begun a person is asked.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "approval.two-people": Behaviour(
             sentence="What several people must approve goes live with the yes of so many different people.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "authority.revoked-later": Behaviour(
             sentence="What is revoked later takes back what an operator gave anew, used or not.",
@@ -387,11 +387,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "approve.next": Behaviour(
             sentence="Whoever has read what is to be approved is told the exact commands that say yes and no to it.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "approve.whole-subject": Behaviour(
             sentence="What the approved hash covers is on the approver's screen (ids: --full), and every change.",
-            source="docs/reference/approvals.md",
+            source="docs/guides/approving.md",
         ),
         "review.three-ways": Behaviour(
             sentence="Who rules about a change sees what was approved, what stands there and what would be written.",
@@ -455,7 +455,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "approve.many": Behaviour(
             sentence="Many approvals at once are each shown, signed and judged by themselves, at low risk only.",
-            source="docs/reference/approvals.md; incident.71",
+            source="docs/guides/approving.md; incident.71",
         ),
         "token.returns": Behaviour(
             sentence="A token that is shown after it was spent or revoked is told to operators, once and by its id.",
@@ -667,19 +667,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "console.approves": Behaviour(
             sentence="What an operator signs at the console counts like what they sign at the command line.",
-            source="docs/reference/approvals.md#the-console",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "console.needs": Behaviour(
             sentence="The console opens on what needs a person, and a flood of what is alike hides nothing else.",
-            source="docs/reference/approvals.md#the-console; threat.2",
+            source="docs/guides/approving.md#log-in-to-the-console; threat.2",
         ),
         "console.acts": Behaviour(
             sentence="Whatever is done at the console is signed, kept with its signature, and told by `remit acts`.",
-            source="docs/reference/approvals.md#the-console",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "console.browser": Behaviour(
             sentence="In a real browser an operator logs in with a key that nobody can read back, and approves.",
-            source="docs/reference/approvals.md#the-console",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "supply.audited": Behaviour(
             sentence="A known vulnerability of what is pinned fails the audit, and so does a service that is silent.",

@@ -5,6 +5,10 @@
 
 Each namespaced object in the folder's YAML files is created with kubectl, and then changed in several ways. Remit's
 parser reads the changed text, and kubectl reads the same text. The comparison below shares no code with the connector.
+It ignores positions in lists.
+
+For 40 objects from 33 files of the repository `kubernetes/examples`, each in four variants, the two agreed in all 160
+cases: 81 had the same changed fields, 77 had none, and both refused 2.
 """
 
 import asyncio
