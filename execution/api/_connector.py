@@ -14,6 +14,7 @@ from execution.core._plans.readiness import Startup
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
+MEMO_CHARS_MAX: Final = 4_000_000
 _T = TypeVar("_T")
 _Function = Callable[[Any], Any]
 _NAME_CHARS_MAX: Final = 24
@@ -52,6 +53,8 @@ class Call(Context[ArgsT, ClientT]):
             the key of a lost one, so a system that records keys should record `command_id` with them.
         undo_key: The `key` of the write's undo.
         is_undoable: False if the approver was told that the write cannot be undone.
+        memo: The `memo` of the preview that the approver sees, also if that was a plan's. It is None in that preview
+            itself, and empty if it left none.
     """
 
     approved: Any = None
@@ -61,6 +64,7 @@ class Call(Context[ArgsT, ClientT]):
     write_key: str = ""
     undo_key: str = ""
     is_undoable: bool = True
+    memo: Mapping[str, str] | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True)
@@ -81,6 +85,9 @@ class Preview:
             that were approved with that state still run, and `apply` then gets it as `call.approved`.
         state_parts: If `state` is one digest, digests of its parts. A provisional preview can then give the parts that
             it knows as its `state`.
+        memo: Texts that later previews of the call and its `apply` get as `call.memo`, such as the time of this one.
+            They are signed and can be erased, but are neither shown nor compared. The limit is 4 million characters.
+        difference: In a later preview, a sentence that says what has changed. The agent gets it if the state differs.
     """
 
     changes: ChangeList
@@ -92,6 +99,8 @@ class Preview:
     startup: Startup | None = None
     former_state: Any = None
     state_parts: Mapping[str, str] | None = None
+    memo: Mapping[str, str] = field(default_factory=dict, repr=False)
+    difference: str = ""
 
 
 @dataclass(frozen=True)
@@ -119,6 +128,7 @@ class ConditionalWrite:
     timeout_s: float = 60.0
     max_run_s: float | None = None
     complete: _Function | None = None
+    holds_secret: _Function | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -144,6 +154,8 @@ class Undo(ConditionalWrite):
             nothing if the object is gone. The write's `Result` is `call.results[call.step]`.
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
             is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
+        holds_secret: Returns whether `call.saved` contains a secret. The value is then stored encrypted, with the
+            key that the workers share.
         readiness: Returns a `Readiness`, and must not write. Workers run it from time to time for a day after the
             write, and a plan runs it while it waits. The write's `Result` is `call.results[call.step]`.
         timeout_s: How long to wait for `apply`.

@@ -17,9 +17,20 @@ from weakref import WeakKeyDictionary
 from pydantic import BaseModel
 
 from execution.api._change_results import show_changes
-from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Incomplete, Preview, Write
+from execution.api._connector import (
+    MEMO_CHARS_MAX,
+    STATE_BYTES_MAX,
+    Call,
+    ConditionalWrite,
+    Connector,
+    Incomplete,
+    Preview,
+    Write,
+)
+from execution.api._connector_memos import memo_of, pack_memo, result_in_plan
 from execution.api._partial_writes import as_completed, partial_receipt, run_completion
 from execution.api._restored_calls import has_only_placeholders
+from execution.api._saved_secrets import encrypted
 from execution.api._slow_previews import preview_in_time
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
@@ -32,8 +43,10 @@ from execution.core._calls.attachments import SEALED, seal_receipt
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import (
     APPROVED_FIELD,
+    DIFFERENCE_FIELD,
     FACTS_FIELD,
     FORMER_STATE_FIELD,
+    MEMO_FIELD,
     OUTLOOK_FIELD,
     STARTUP_FIELD,
     STATE_FIELD,
@@ -170,11 +183,21 @@ class ConnectorBinding(BoundIntent):
     async def _with_own_values(self, call: Call[Any, Any], ports: Ports, context: StepContext) -> Call[Any, Any]:
         guard = self.intent.checks[0].name
         if call.step == guard:
-            return replace(call, approved=None, saved=None, planned=self._planned(context.site))
+            memo = await self._earlier_memo(ports, context)
+            return replace(call, approved=None, saved=None, planned=self._planned(context.site), memo=memo)
         saved = saved_value((await saved_values(ports, context.root_id)).before) if context.unproven else None
         check = self.results(context).get(guard)
         is_undoable = check is None or not is_final(check.data)
-        return replace(call, approved=approved_state(check), saved=saved, is_undoable=is_undoable)
+        memo = None if check is None else memo_of(check.data)
+        return replace(call, approved=approved_state(check), saved=saved, is_undoable=is_undoable, memo=memo)
+
+    async def _earlier_memo(self, ports: Ports, context: StepContext) -> Mapping[str, str] | None:
+        """Return the memo of the preview that this one repeats: the command's own, or else its plan's."""
+        gate = self.gate_name(self.intent.checks[0].name)
+        earlier = context.receipts.get(gate) or context.previewed.get(gate)
+        if earlier is None and ports.journal is not None and active_projection() is None:
+            earlier = await ports.journal.read(partial(result_in_plan, context.root_id, gate))
+        return None if earlier is None else memo_of(earlier.data)
 
     async def still_shows(self, ports: Ports, context: StepContext) -> bool | None:
         """Ask the connector whether the system still shows a finished write. Returns None if it cannot tell."""
@@ -232,6 +255,10 @@ class ConnectorBinding(BoundIntent):
             fields[FORMER_STATE_FIELD] = canonical(preview.former_state)
         if preview.state_parts:
             fields[STATE_PARTS_FIELD] = canonical(dict(preview.state_parts))
+        if preview.memo:
+            fields[MEMO_FIELD] = pack_memo(preview.memo, secrets)
+        if preview.difference:
+            fields[DIFFERENCE_FIELD] = mask_secrets(preview.difference, secrets)
         if preview.warning:
             fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
         if preview.is_provisional:
@@ -270,7 +297,7 @@ class ConnectorBinding(BoundIntent):
         if not isinstance(found, Receipt):
             raise Unprepared(FailureClass.BUSINESS, check.name, message=found[0].message, system_code=found[0].code)
         if not same_finding(context.receipts[self.gate_name(check.name)], found):
-            raise Unprepared(FailureClass.BUSINESS, check.name)
+            raise Unprepared(FailureClass.BUSINESS, check.name, message=str(found.data.get(DIFFERENCE_FIELD, "")))
 
     async def _prepare_request(
         self, operation: Step | Compensation, ctx: AnyContext, context: StepContext, ports: Ports
@@ -281,18 +308,23 @@ class ConnectorBinding(BoundIntent):
         if is_write and self.operation.save is not None and ctx.saved is None:
             saved = await self._save(ctx)
             ctx = replace(ctx, saved=saved.value)
+            if self.operation.holds_secret and await self._before_write(self.operation.holds_secret, ctx):
+                saved = encrypted(ports, context.root_id, saved)
         request = WrappedRequest(await super()._prepare_request(operation, ctx, context, ports))
         if saved is not None:
             request.before = to_document({_SAVED: saved})
         return request
 
-    async def _save(self, call: Call[Any, Any]) -> Reading:
-        assert self.operation.save is not None
+    async def _before_write(self, function: Function, call: Call[Any, Any]) -> Any:
         try:
-            value = await self._call_user_code("prepare", self.operation.save, call)
+            return await self._call_user_code("prepare", function, call)
         except UserCodeError as error:
             failure = FailureClass.PERMANENT if error.is_bug else FailureClass.TRANSIENT
             raise Unprepared(failure, "prepare_raised" if error.is_bug else "connection_failed") from None
+
+    async def _save(self, call: Call[Any, Any]) -> Reading:
+        assert self.operation.save is not None
+        value = await self._before_write(self.operation.save, call)
         saved = for_journal(Reading.of(value), secrets_of(call.settings))
         if saved.missing:
             raise Unprepared(FailureClass.BUSINESS, NOT_SAVED, message=f"It was not saved because {saved.missing}.")
@@ -382,6 +414,9 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
         return "Its state is not JSON."
     if size > STATE_BYTES_MAX or contains_secret(preview.state, secrets):
         return f"Its state has a secret, or more than {STATE_BYTES_MAX} bytes. Use a digest instead."
+    texts = preview.memo.values()
+    if not all(isinstance(text, str) for text in texts) or sum(map(len, texts)) > MEMO_CHARS_MAX:
+        return f"Its memo must have only texts, with at most {MEMO_CHARS_MAX} characters in all."
     if preview.startup is not None and preview.startup.wait_s not in range(WAIT_MAX_S + 1):
         return f"Its startup must wait a whole number of seconds from 0 to {WAIT_MAX_S}."
     for name, fact in preview.facts.items():

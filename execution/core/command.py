@@ -401,3 +401,5 @@ class StepContext:
     """The nested sagas that the command continues without."""
     revision: Mapping[str, Any] = field(default_factory=dict)
     """The `revision` in the latest approval request (see `ApprovalGate.revision`)."""
+    previewed: Mapping[str, Receipt] = field(default_factory=dict)
+    """When a plan is previewed again, what this call's checks found for its approver."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import SALT, unsealed_plan
-from execution.core._calls.check_fields import ADVISORY_FIELD, DIFF_FIELD
+from execution.core._calls.check_fields import ADVISORY_FIELD, DIFF_FIELD, DIFFERENCE_FIELD
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.refusals import REFUSALS
 from execution.core._decisions.outage import is_outage
@@ -86,14 +86,19 @@ class CallRefusal:
     message: str = ""
 
 
-async def preview_calls(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
-    """Preview every call in order. Each diff starts from what the calls before it will have left."""
+async def preview_calls(
+    env: WorkerContext, group: Command, shown: Sequence[Preview] = ()
+) -> list[Preview] | CallRefusal | CannotTell:
+    """Preview every call in order. Each diff starts from what the calls before it will have left.
+
+    `shown` has the previews that the approver sees, if these repeat them.
+    """
     with projecting() as projection:
-        return await _preview_in_order(env, group, projection)
+        return await _preview_in_order(env, group, projection, shown)
 
 
 async def _preview_in_order(
-    env: WorkerContext, group: Command, projection: Projection
+    env: WorkerContext, group: Command, projection: Projection, shown: Sequence[Preview]
 ) -> list[Preview] | CallRefusal | CannotTell:
     from execution.engine._write_limits import call_limit_problem  # only workers need it
 
@@ -109,7 +114,8 @@ async def _preview_in_order(
         if (intent := env.catalog.intents.get(call.proposal.intent)) is None:
             return CannotTell(code="intent_not_configured")
         is_independent = position == 1 or (call.strict and call.target not in targets)
-        found = await _preview_call(env, group, intent, call, is_independent=is_independent)
+        previewed = shown[position - 1].receipts if position <= len(shown) else {}
+        found = await _preview_call(env, group, intent, call, previewed, is_independent=is_independent)
         if isinstance(found, CannotTell):
             return CallRefusal(position, found.code, found.message) if found.code == TOO_LARGE else found
         if isinstance(found, CheckFinding):
@@ -135,18 +141,18 @@ async def find_change(
     Some calls of release 0.3.0 run even if their diff has changed.
     With `advisory`, such a call is returned if nothing else differs.
     """
-    fresh = await preview_calls(env, group)
-    if not isinstance(fresh, list):
-        return fresh
     digests, outdated = [step["preview"] for step in json.loads(subject)["steps"]], None
     documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
+    fresh = await preview_calls(env, group, [Preview.of(each) if each else Preview() for each in documents])
+    if not isinstance(fresh, list):
+        return fresh
     for position, (document, now) in enumerate(zip(documents, fresh, strict=True), start=1):
         if document is None:
             return CallRefusal(position, DAMAGED)
         found = now.receipts
         for gate, signed in Preview.of(document).receipts.items():
             if not same_finding(signed, real := found.get(gate, NOTHING_READ)):
-                return CallRefusal(position, CHANGED)
+                return CallRefusal(position, CHANGED, str(real.data.get(DIFFERENCE_FIELD, "")))
             is_only_shown = advisory and signed.data.get(ADVISORY_FIELD)
             if is_only_shown and outdated is None and signed.data.get(DIFF) != real.data.get(DIFF):
                 outdated = CallRefusal(position, OTHER_DIFF)
@@ -163,7 +169,13 @@ def _load_documents(conn: Connection, digests: Sequence[str]) -> list[dict[str, 
 
 
 async def _preview_call(
-    env: WorkerContext, group: Command, intent: CatalogEntry, call: StoredCall, *, is_independent: bool
+    env: WorkerContext,
+    group: Command,
+    intent: CatalogEntry,
+    call: StoredCall,
+    previewed: Mapping[str, Receipt],
+    *,
+    is_independent: bool,
 ) -> Preview | CheckFinding | CannotTell:
     """A check that fails is only a warning if an earlier call could make it pass."""
     if intent.in_group is not None:
@@ -175,7 +187,7 @@ async def _preview_call(
     for gate in intent.definition.parts:
         if not isinstance(gate, CheckGate) or not gate.when(call.params):
             continue
-        found = await env.performer.check(gate, _context(env, group, call, receipts))
+        found = await env.performer.check(gate, replace(_context(env, group, call, receipts), previewed=previewed))
         name = gate.name.removeprefix(f"{intent.operation.upper()}_").lower()
         if isinstance(found, Receipt):
             receipts[gate.name] = found
