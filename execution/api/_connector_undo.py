@@ -22,6 +22,7 @@ from execution.api._connector_calls import (
 )
 from execution.api._connector_readiness import with_readiness
 from execution.api._connector_reversal import was_reversed
+from execution.api._saved_secrets import decrypted_values
 from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo_entry, undo_proposal, undo_refusal
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
@@ -34,7 +35,7 @@ from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepare
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store._commands import registry
-from execution.store._commands.saved_values import load_saved_values
+from execution.store._commands.saved_values import SavedValues, load_saved_values
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 
@@ -78,7 +79,8 @@ class _UndoBinding(ConnectorBinding):
     async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
         """The key derives from the original command, so two undos of it cannot both take effect."""
         journal = require_value(ports.journal, "artifact_missing")
-        saga, saved = await journal.read(partial(_load_original, context.params[UNDOES]))
+        saga, stored = await journal.read(partial(_load_original, context.params[UNDOES]))
+        saved = saved_value(decrypted_values(ports, saga.root.command_id, stored).before)
         call = await self.original.context(STEP, ports, context_of(saga, context.installation))
         if STEP not in call.results or (saved is None and self.write.save is not None):
             raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
@@ -98,8 +100,8 @@ class _UndoBinding(ConnectorBinding):
         return await self._with_own_values(own, ports, context)
 
 
-def _load_original(root_id: str, conn: Connection) -> tuple[SagaState, Any]:
-    return registry.load_saga(conn, root_id), saved_value(load_saved_values(conn, root_id).before)
+def _load_original(root_id: str, conn: Connection) -> tuple[SagaState, SavedValues]:
+    return registry.load_saga(conn, root_id), load_saved_values(conn, root_id)
 
 
 @dataclass(frozen=True)

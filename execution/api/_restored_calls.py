@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from execution.api._watch import Watch, stored_readings
+from execution.api._saved_secrets import decrypted, protected_readings
+from execution.api._watch import Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
-from execution.api.redaction import secrets_of
 from execution.core._calls.check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
 from execution.core._calls.readings import Readings, is_same_state, to_document
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
@@ -27,7 +27,7 @@ async def read_for_restore(
 ) -> Readings:
     """Read a step's objects in the form in which they may be stored. Raises Unprepared."""
     ctx = await binding.context(name, ports, context)
-    return stored_readings(binding.intent, await watch.read(ctx), secrets_of(ctx.settings))
+    return protected_readings(binding.intent, await watch.read(ctx), ctx, ports)
 
 
 def has_only_placeholders(context: StepContext) -> bool:
@@ -41,6 +41,7 @@ async def find_restored_write(
     """Look up a write of which the journal has no attempt."""
     earlier = await ports.journal.read(partial(_earlier_states, context.root_id)) if ports.journal else []
     try:
+        earlier = [decrypted(ports, context.root_id, state) for state in earlier]
         now = await watch.read(ctx)
     except Unprepared as error:
         return _failed_lookup(error)

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from pydantic import BaseModel
 
 from execution.api import planning
+from execution.api._saved_secrets import stored_undo
 from execution.api._undo_calls import CALLS, UndoBinding, chosen_call, slot_name
 from execution.api._undo_guard import InverseOfObjects, context_of, load_call_readings
 from execution.api._watch import InversePlan, WatchedIntent, for_journal
@@ -353,7 +354,7 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
     if binding.inverse is None:
         return InversePlan()
     args = planning.frozen_arguments(binding.original.intent, unsealed_plan(saga)["arguments"])
-    plan = binding.inverse.plan(args, before or {})
+    plan = stored_undo(before or {}) or binding.inverse.plan(args, before or {})
     if plan.refusal:
         raise undo_refusal(plan.refusal)
     if not plan.calls:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from execution.api._compare import own_result, plain_diff
 from execution.api._restored_calls import read_for_restore
+from execution.api._saved_secrets import decrypted
 from execution.api._undo_changes import undo_fields
 from execution.api._undo_guard import UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
@@ -102,7 +103,8 @@ class UndoBinding(BoundIntent):
             "expected_version": context.expected_version or version or None,
             "is_resend": context.unproven > 0,
         }
-        before, calls = from_document(saved.before) or {}, tuple(context.params.get(CALLS, ()))
+        before = decrypted(ports, saga.root.command_id, from_document(saved.before) or {})
+        calls = tuple(context.params.get(CALLS, ()))
         return UndoContext(**(vars(ctx) | own), before=before, calls=calls), earlier, from_document(saved.after) or {}
 
     async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
+from execution.api._saved_secrets import decrypted
 from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
 from execution.core._calls.attachments import full_receipt, unsealed_plan
@@ -85,7 +86,7 @@ class UndoGuard:
             verdict = Verdict(is_unchanged=is_own_change, is_certain=bool(at_end))
         if verdict.is_unchanged and (folder := await self._missing_folder(call, projection)):
             return Verdict(is_unchanged=False, detail=f"The folder {folder} no longer exists. Create it again first.")
-        projection.undone.append(call)
+        projection.undone.append(replace(call, before=decrypted(self.ports, call.command_id, call.before)))
         return verdict
 
     async def state(self) -> str | CannotTell:

@@ -14,11 +14,11 @@ from functools import partial
 from typing import Final
 
 from execution.api._restored_calls import find_restored_write, has_only_placeholders, read_for_restore
-from execution.api._watch import Watch, stored_readings
+from execution.api._saved_secrets import decrypted_values, protected_readings
+from execution.api._watch import Watch
 from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
-from execution.api.redaction import secrets_of
 from execution.core._calls.attachments import opened_receipt
 from execution.core._calls.read_back import READ_BACK, UNCHANGED, without_read_back
 from execution.core._calls.readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
@@ -94,15 +94,16 @@ class WatchedBinding(BoundIntent):
     ) -> Prepared:
         if not isinstance(operation, Step):
             return await super()._prepare_request(operation, ctx, context, ports)
-        before = None
+        before = stored = None
         self._seen.discard(context.command_id)
         if ctx.step == context.params["steps"][0] and not context.unproven:  # a lost write may have changed the object
             before = await self.watch.read(ctx)
             await require_approved_state(self.watch, before, ctx, ports)
+            stored = protected_readings(self.intent, before, ctx, ports)
         inner = await super()._prepare_request(operation, ctx, context, ports)
         request = _ReadBackRequest(inner, partial(self._read_back, ctx, context.command_id, before))
-        if before is not None:
-            request.before = to_document(stored_readings(self.intent, before, secrets_of(ctx.settings)))
+        if stored is not None:
+            request.before = to_document(stored)
         return request
 
     async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:
@@ -172,9 +173,9 @@ class WatchedBinding(BoundIntent):
             return Present(receipt=receipt)
         try:
             ctx = await self.context(name, ports, context)
+            saved = await saved_values(ports, context.root_id)
         except Unprepared:
             return unverified
-        saved = await saved_values(ports, context.root_id)
         before, after = from_document(saved.before), from_document(receipt.after or saved.after)
         found = await self.hooks.lookup(ctx, partial(self._compare_readings, ctx, before))
         if not isinstance(found, Present):
@@ -191,10 +192,11 @@ class WatchedBinding(BoundIntent):
 
 
 async def saved_values(ports: Ports, root_id: str) -> SavedValues:
-    """Return a command's readings."""
+    """Return a command's readings. Raises Unprepared if they cannot be decrypted."""
     if ports.journal is None:
         return SavedValues(before=None, after=None)
-    return await ports.journal.read(partial(load_saved_values, root_id=root_id))
+    saved = await ports.journal.read(partial(load_saved_values, root_id=root_id))
+    return decrypted_values(ports, root_id, saved)
 
 
 def _with_result(ctx: AnyContext, receipt: Receipt) -> AnyContext:

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.api._compare import edit_digest, require_safe_write
+from execution.api._saved_secrets import decrypted_values
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, never_saved, secrets_of
 from execution.core._calls.attachments import unsealed_plan
@@ -17,7 +18,7 @@ from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.states import State
 from execution.ports import Ports
 from execution.store._commands import registry
-from execution.store._commands.saved_values import SavedValues, calls_while_waiting, writes_while_waiting
+from execution.store._commands.saved_values import SavedValues, calls_while_waiting, load_saved_values
 from execution.store.connection import Connection
 from execution.text._changed_lines import changes_same_place
 
@@ -102,8 +103,18 @@ def _may_follow(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], own:
 async def _own_changes(ctx: AnyContext, ports: Ports, name: str, digest: str) -> _OwnChanges:
     if not name or ports.journal is None:
         return _OwnChanges(digest)
-    writes = await ports.journal.read(partial(writes_while_waiting, root_id=ctx.command_id))
-    return _follow_writes(writes, name, digest)
+    writes = await ports.journal.read(partial(_writes_of_object, ctx.command_id, name))
+    return _follow_writes([decrypted_values(ports, call_id, saved) for call_id, saved in writes], name, digest)
+
+
+def _writes_of_object(root_id: str, name: str, conn: Connection) -> list[tuple[str, SavedValues]]:
+    """Return the ID and the readings of each earlier proposal that read the object while this one waited."""
+    writes = []
+    for call_id in calls_while_waiting(conn, root_id):
+        saved = load_saved_values(conn, call_id)
+        if any(each["object"] == name for each in (saved.before or {}).values()):
+            writes.append((call_id, saved))
+    return writes
 
 
 def _follow_writes(writes: Sequence[SavedValues], name: str, digest: str) -> _OwnChanges:

@@ -22,6 +22,7 @@ from execution.catalog import Place
 from execution.core import command
 from execution.core._calls.attachments import SALT, SEALED, seal_receipt
 from execution.core._calls.refusals import REFUSALS
+from execution.core._calls.undo import KEY_UNAVAILABLE
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
 from execution.core.identity import BusinessKey, marker
@@ -321,7 +322,14 @@ class BoundIntent:
         self, check: Check, ports: Ports, context: command.StepContext
     ) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
         """Test a precondition. Only True or a Result passes, so that a value like "unpaid" cannot."""
-        return _seal_if_erasable(await self._run_check(check, ports, context), context)
+        try:
+            return _seal_if_erasable(await self._run_check(check, ports, context), context)
+        except Unprepared as error:
+            if error.code != KEY_UNAVAILABLE:
+                raise
+            # An undo that waited for the key would hold up later calls. It can be proposed again instead.
+            where = context.params["object_id"]
+            return (CheckFinding(code=error.code, where=where, message=error.message, is_final=True),)
 
     async def _run_check(
         self, check: Check, ports: Ports, context: command.StepContext

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from execution.core.outcomes import Receipt
-from execution.ports._journal import JournalReader
+from execution.ports._journal import JournalCipher, JournalReader
 from execution.ports._site_browser import SiteBrowser
 from execution.ports.artifacts import Artifacts
 from execution.ports.cache import PageCache
@@ -57,6 +57,8 @@ class Ports:
     intents: Mapping[str, Any] = field(default_factory=dict)
     journal: JournalReader | None = None
     """Set by the worker, for steps that need what another command or an earlier attempt has stored."""
+    cipher: JournalCipher | None = None
+    """None only where there is no home, as in a simulation. Saved values are then not encrypted."""
 
 
 __all__ = [

@@ -16,6 +16,7 @@ from server.configuration._urls import has_password
 from server.configuration.home_role import MANIFEST_NAME
 from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
 from server.exits import CommandFailed
+from server.intents._cipher import former_key_files
 from server.intents._profile_files import PROFILES_FOLDER
 from server.intents.declared.loader import HISTORY_FOLDER
 from server.intents.registry import build_catalog
@@ -89,7 +90,7 @@ def _files_needed_by_role(config: Config, role: str) -> Iterator[str]:
     found = list(config.home.glob(f"{HISTORY_FOLDER}/*/*.toml"))
     found += config.home.glob(f"{PROFILES_FOLDER}/*.toml")
     if role == "worker":
-        found.append(ensure_key(config.home))
+        found += [ensure_key(config.home), *former_key_files(config.home)]
     if role == "issuer" and settings.issuer and settings.connectors.enabled:
         folder = Path(settings.issuer.key_file).parent
         yield str(folder / connector_secret_file(config.path(str(folder))).name)

@@ -23,6 +23,7 @@ from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Config
 from server.configuration.sandbox_timings import time_scale_of
 from server.configuration.settings import CloudflareSection, MailSection, TimeBoundedSection
 from server.installation import Installation
+from server.intents._cipher import HomeCipher
 from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, rotating_adapter, sub_adapter
 
@@ -152,6 +153,7 @@ def build_adapters(at: Installation) -> ExternalSystems:
         else None,
         services=MappingProxyType(services),
         intents=MappingProxyType(intents),
+        cipher=HomeCipher(config.home),
     )
     single = [system for system in (repository, publications, monitoring, *intents.values()) if system is not None]
     return ExternalSystems(ports, (*sites.values(), *caches.values(), *webhooks.values(), *services.values(), *single))

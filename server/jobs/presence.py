@@ -86,7 +86,7 @@ def configuration_digests(at: Installation) -> dict[str, str]:
         parts["[operator]"] = load_config(config.home).settings.model_dump(mode="json", include={"operator"})
     with suppress(KeyFileError):
         parts["token keys"] = load_key_set(config.path(config.settings.gateway.jwks)).digest
-    if config.uses_postgresql and sharing.local_files(config.home):
+    if config.uses_postgresql and (config.settings.intent or sharing.local_files(config.home)):
         parts[sharing.KEY_FILE] = (sharing.read_key(config.home) or b"").hex()
     return {name: workers.short_digest(_without_host_settings(value)) for name, value in parts.items()}
 

@@ -21,6 +21,7 @@ from adapters._kubernetes.objects.changed_passwords import without_unchanged_sec
 from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.kinds import DEFINITION, Address, defined_kinds
 from adapters._kubernetes.objects.managed_fields import entries_of
+from adapters._kubernetes.objects.passwords import mask_value
 from adapters._kubernetes.ownership.handover import Handover, handover_of, saved_handover, settled
 from adapters._kubernetes.ownership.handover_requests import as_single_request, hand_over
 from adapters._kubernetes.preview.budgets import BREAKS_BUDGET, within_budgets
@@ -42,6 +43,12 @@ _NOT_HANDED_OVER: Final = (
 )
 
 
+async def _holds_secret(call: KubeCall) -> bool:
+    if not call.settings.mask_credentials:
+        return False
+    return bool(await asyncio.to_thread(mask_value, call.saved) != call.saved)
+
+
 @dataclass(frozen=True)
 class Operation:
     """The functions of a write or an undo. `draft` may raise Stale, and `changed` is the code for a mismatch."""
@@ -51,8 +58,14 @@ class Operation:
 
     def functions(self) -> dict[str, Any]:
         """Return the options of `Write` or `Undo`. By default, the API server ends a request after 60 seconds."""
-        functions = {"preview": self.preview, "save": self.save, "apply": self.apply, "lookup": self.lookup}
-        return functions | {"complete": complete_handover, "timeout_s": 120.0, "max_run_s": 60.0}
+        functions: dict[str, Any] = {
+            "preview": self.preview,
+            "save": self.save,
+            "apply": self.apply,
+            "lookup": self.lookup,
+        }
+        functions |= {"complete": complete_handover, "holds_secret": _holds_secret}
+        return functions | {"timeout_s": 120.0, "max_run_s": 60.0}
 
     async def preview(self, call: KubeCall) -> Preview:
         draft = await self._fresh_draft(call)

@@ -26,12 +26,14 @@ class Reading:
     digest: changes with the object. It is empty if nothing at all could be read.
     object: its name in the system, such as a path, if the intent gives one.
     missing: why `value` is not known, to complete "The earlier value was not saved because …".
+    encrypted: stands for a value with a secret in the journal. `execution.api._saved_secrets` makes and opens it.
     """
 
     value: Any = None
     digest: str = ""
     object: str = ""
     missing: str = ""
+    encrypted: Mapping[str, Any] | None = None
 
     @classmethod
     def of(cls, value: Any, name: str = "") -> Reading:
@@ -66,10 +68,13 @@ ABSENT: Final = Reading.of(None)
 
 def to_document(readings: Readings) -> dict[str, Any]:
     """Return readings as they are stored."""
-    return {
-        name: {"value": each.value, "digest": each.digest, "object": each.object, "missing": each.missing}
-        for name, each in readings.items()
-    }
+    return {name: _stored_fields(each) for name, each in readings.items()}
+
+
+def _stored_fields(reading: Reading) -> dict[str, Any]:
+    """The approval of an undo signs a digest of these fields, so a plain reading must not gain any."""
+    fields = {"value": reading.value, "digest": reading.digest, "object": reading.object, "missing": reading.missing}
+    return fields | {"encrypted": reading.encrypted} if reading.encrypted else fields
 
 
 def from_document(document: Mapping[str, Any] | None) -> Readings | None:

@@ -13,6 +13,7 @@ NOTHING_TO_UNDO: Final = "nothing_to_undo"
 NOT_YET: Final = "not_undoable_yet"
 ALREADY_UNDONE: Final = "already_undone"
 UNDER_WAY: Final = "undo_under_way"
+KEY_UNAVAILABLE: Final = "encryption_key_unavailable"
 SAVED_DAYS: Final = 30
 SAVED_MS: Final = SAVED_DAYS * 86_400_000
 """How long the values that a command replaced are kept."""
