@@ -42,7 +42,7 @@ async def record_token(at: Installation, agent: str, decision_id: str, by: str) 
             f"The agent {agent.removeprefix('agent:')} got a token from {by.removeprefix(PERSON)} under which "
             "rules can approve its proposals (--allow-rules)."
         ),
-        advice=f"To end that, run `remit decision close {decision_id}`.",
+        advice=f"To end that, run `remit access close {decision_id}`.",
     )
 
     def is_reported(conn: Connection) -> bool:

@@ -24,7 +24,6 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store._access import invitations as stored
 from execution.text.timestamps import format_timestamp
 from server._people.operator_config import add_passkey, is_writable
-from server.configuration.settings import Settings
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 from server.machine import new_secret
@@ -96,17 +95,15 @@ async def confirm_invitation(at: Installation, name: str, code: str) -> Passkey:
     return passkey
 
 
-async def check_code(
-    at: Installation, name: str, code: str, *, invite_command: str = "remit operator invite"
-) -> tuple[Invitation, Passkey]:
+async def check_code(at: Installation, name: str, code: str) -> tuple[Invitation, Passkey]:
     """Return the invitation and the passkey that was created with it, if that has the code. Raises CommandFailed."""
     invitation = _load_invitation(_invitation_file(at, name))
     if invitation is None:
-        fix = f"Check the name. To invite them, choose their roles and systems: see `{invite_command} --help`."
+        fix = "Check the name. To invite them, choose their roles and systems: see `remit people invite --help`."
         if name in at.config.settings.operator:
             fix = f"{name} is already on this server, and needs no confirmation."
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
-    again = f"Run `{_command_to_repeat(invitation, at.config.settings)}` for a new link."
+    again = f"Run `{_command_to_repeat(invitation)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():
         raise CommandFailed("invitation_expired", f"The invitation for {name} has expired.", again)
     row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
@@ -121,19 +118,13 @@ async def check_code(
     return invitation, passkey
 
 
-def _command_to_repeat(invitation: Invitation, settings: Settings) -> str:
+def _command_to_repeat(invitation: Invitation) -> str:
     """Return the command that creates an invitation with the same terms."""
     section = invitation.section or {}
     roles, intents, sites = (section.get(key, []) for key in ("roles", "intents", "sites"))
-    has_whole_systems = not sites and set(intents) <= set(settings.intent)
-    if invitation.section is None:
-        words = ["operator", "invite", invitation.name, "--add-device"]
-    elif section.keys() - {"roles", "intents", "sites"} or (
-        settings.team.is_shared and has_whole_systems and set(roles) <= {"use", "approve"}
-    ):
-        words = ["people", "invite", invitation.name, *(f"--{role}" for role in roles)]
-    else:
-        words = ["operator", "invite", invitation.name, *_repeated_option("--role", roles)]
+    words = ["people", "invite", invitation.name]
+    words += ["--add-device"] if invitation.section is None else []
+    words += _repeated_option("--role", roles)
     words += _repeated_option("--system", section.get("systems", intents)) + _repeated_option("--site", sites)
     words += _repeated_option("--table", section.get("tables", []))
     words += ["--read-only"] if section.get("read_only") else []

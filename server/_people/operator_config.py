@@ -56,7 +56,7 @@ def add_passkey(
         if new is None:
             named_operator(settings, name)
         elif name in settings.operator:
-            fix = f"Run `remit operator invite {name} --add-device`, or invite them under another name."
+            fix = f"Run `remit people invite {name} --add-device`, or invite them under another name."
             raise CommandFailed("operator_exists", f"Operator {name} was added after this invitation.", fix)
         else:
             document.setdefault("operator", {})
@@ -72,7 +72,9 @@ def remove_passkey(home: Path, name: str, code: str, *, by: str = "") -> None:
     def edit_document(document: Any, settings: Settings) -> None:
         codes = [each.passkey().code for each in settings.operator[named_operator(settings, name)].passkeys]
         if code not in codes:
-            raise CommandFailed("unknown_passkey", f'{name} has no passkey "{code}".', "Run `remit operator ls`.")
+            raise CommandFailed(
+                "unknown_passkey", f'{name} has no passkey "{code}".', "Run `remit people ls --passkeys`."
+            )
         entries = zip(codes, _configured_passkeys(settings, name), strict=True)
         set_passkeys(document, name, [entry for its_code, entry in entries if its_code != code])
 
@@ -99,7 +101,7 @@ def require_passkey(home: Path, name: str, *, by: str = "") -> None:
         if not any(
             origin in (None, each.origin) for each in settings.operator[named_operator(settings, name)].passkeys
         ):
-            fix = f"Create one after `remit login`, or with `remit operator invite {name} --add-device`."
+            fix = f"Create one after `remit login`, or with `remit people invite {name} --add-device`."
             raise CommandFailed(
                 "passkey_missing", f"{name} has no passkey for this console, so could not approve.", fix
             )
@@ -119,7 +121,7 @@ def replace_key(home: Path, name: str, public_key: str) -> None:
 
 def remove_operator(home: Path, name: str, *, dry_run: bool = False) -> None:
     """Remove an operator, unless nobody else could issue tokens or approve. Raises CommandFailed."""
-    fix = f"Add a replacement first. To block a device now, run `remit operator remove {name} --passkey CODE`."
+    fix = f"Add a replacement first. To block a device now, run `remit people remove {name} --passkey CODE`."
 
     def edit_document(document: Any, settings: Settings) -> None:
         named_operator(settings, name)

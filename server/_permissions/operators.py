@@ -35,7 +35,7 @@ from server.exits import CommandFailed, ExitCode
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"
-_ANOTHER: Final = "Add an operator with the approve role (`remit operator invite NAME`)"
+_ANOTHER: Final = "Add an operator with the approve role (`remit people invite NAME --approve`)"
 
 log = logging.getLogger("remit.operators")
 

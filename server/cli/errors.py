@@ -81,7 +81,7 @@ def _token_too_large_error(error: IssueError) -> CommandFailed:
     limit = f"each intent needs 1 to {RESOURCES_MAX} valid combinations of a place and an object"
     if error.code is IssueCode.TOKEN_TOO_LONG:
         limit = f"the names of its intents and places do not fit in a token's {TOKEN_CHARS_MAX:,} characters"
-    fix = "Choose fewer with --intent and --site. For `remit up`, do that in `remit decision open` and pass --decision."
+    fix = "Choose fewer with --intent and --site. For `remit up`, do that in `remit access open` and pass --decision."
     return CommandFailed(str(error.code), f"The token was not issued: {limit}", fix, ExitCode.AUTH)
 
 
@@ -100,5 +100,5 @@ _OS_FIXES = {
     errno.EROFS: _WRITABLE,
 }
 _BACK = "List revocations with `remit freeze ls`, and lift one with `remit reinstate KIND NAME`."
-_ANEW = "Check `remit acts`, then replace the decision using `remit decision close` and `remit decision open`."
-_ISSUE_FIX = "Check the decision's limits with `remit decision ls`. Request less, or open a new decision."
+_ANEW = "Check `remit acts`, then replace the decision using `remit access close` and `remit access open`."
+_ISSUE_FIX = "Check the decision's limits with `remit access ls`. Request less, or open a new decision."

@@ -47,7 +47,7 @@ token issue --agent anna --query-only --any --out anna.token
 token header remit-home/tokens/writer
 token inspect remit-home/tokens/writer
 token ls
-token revoke TOKEN --reason "it was pasted into a chat"
+revoke token TOKEN --reason "it was pasted into a chat"
 console
 notify test team
 export-home gateway gateway-home
@@ -99,10 +99,10 @@ cancel COMMAND --reason "no longer needed"
 withdraw COMMAND --reason "the figures are wrong"
 undo COMMAND
 repeat COMMAND --reason "the image is there now"
-decision open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
-decision ls
-decision show DECISION
-decision close DECISION
+access open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
+access ls
+access show DECISION
+access close DECISION
 rule add small --intent refund --amount cents --total 50000 --where currency=EUR
 rule add few --intent refund --count 20 --per 1h
 rule add contact --intent shop.sql --count 100 --fact statements=update --fact tables=customer \
@@ -122,11 +122,17 @@ keys operator ben
 join https://remit.example.org --for claude-code
 people invite ann ben --system shop
 people invite carla --approve
+people invite dana --approve --role repair
+people invite ann --add-device
 people confirm ann CODE ben CODE
 people set ann --no-approve --system shop
 people rules all
 people ls
+people ls --passkeys
 people remove ann
+people remove carla --passkey CODE
+people add-phone
+people passkey-only
 people self-approval staging
 people two-approvers shop --deleted-rows 100
 people emergency ann
@@ -142,14 +148,6 @@ sso status
 sso confirm ann CODE
 sso unlink ann
 sso off
-operator invite ben
-operator invite carla --intent publish --site blog
-operator confirm ben CODE
-operator add-phone
-operator passkey-only
-operator ls
-operator remove ben
-operator remove carla --passkey CODE
 worker
 workers --json
 connect https://remit.example.org/mcp --token-file writer.token
@@ -199,7 +197,6 @@ _ALIASES: Final = {
     "view": ("show", "status"),
     "show": ("status",),
     "logs": ("journal",),
-    "access": ("decision",),
     "problem": ("review",),
     "approver": ("operator",),
 }
@@ -218,7 +215,8 @@ class CommandGroup(TyperGroup):
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the commands in sections by task."""
         top_level = WANTED if ctx.obj == _ALL_COMMANDS else _EVERYDAY
-        sections = top_level if ctx.parent is None else {"Commands": tuple(self.commands)}
+        offered = tuple(name for name, command in self.commands.items() if not command.hidden)
+        sections = top_level if ctx.parent is None else {"Commands": offered}
         for wanted, names in sections.items():
             with formatter.section(wanted):
                 said = [(name, self.commands[name].get_short_help_str(_NEVER_CUT)) for name in names]

@@ -22,7 +22,7 @@ SECTIONS: Final = {
         "join": CommandIndexEntry("_setup.join", "Connect your MCP client to your team's server."),
         "service": CommandIndexEntry("_run.service", "Start Remit automatically when you log in."),
         "serve": CommandIndexEntry("_run.processes", "Run the MCP gateway and a worker."),
-        "token": CommandIndexEntry("_access.token", "Issue, inspect and revoke agent tokens."),
+        "token": CommandIndexEntry("_access.token", "Issue, list and inspect agent tokens."),
         "console": CommandIndexEntry("_run.processes", "Run the web console for approvals and reviews."),
         "login": CommandIndexEntry("_run.processes", "Print a single-use link that logs you in to the console."),
         "completion": CommandIndexEntry("completion", "Print a shell completion script."),
@@ -56,11 +56,10 @@ SECTIONS: Final = {
         "repeat": CommandIndexEntry("_repair.repeat_withdraw", "Run a finished command again as a new command."),
     },
     "Manage access": {
-        "people": CommandIndexEntry("_people.people", "Invite and manage the people on a shared server."),
+        "people": CommandIndexEntry("_people.people", "Invite people, and manage their roles and passkeys."),
         "bot": CommandIndexEntry("_people.bot", "Add and manage bots, such as CI jobs, on a shared server."),
         "sso": CommandIndexEntry("_people.sso", "Let people sign in through an OpenID Connect provider."),
-        "operator": CommandIndexEntry("_people.operator", "Invite, list and remove the people who approve."),
-        "decision": CommandIndexEntry("_access.decisions", "Manage what agents may propose (also `remit access`)."),
+        "access": CommandIndexEntry("_access.decisions", "Manage what agents may propose."),
         "rule": CommandIndexEntry("_approvals.rule", "Manage rules that approve within limits."),
         "reauthorize": CommandIndexEntry("_access.revoke", "Renew a command's expired authorization."),
         "revoke": CommandIndexEntry("_access.revoke", "Revoke a token, decision, agent, client, key or tenant."),
@@ -112,8 +111,9 @@ _EVERYDAY: Final = {
     "If something goes wrong": ("undo", "freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""
-RENAMED: Final = {"plan": "preview", "inbox": "reports"}
+RENAMED: Final = {"plan": "preview", "inbox": "reports", "operator": "people", "decision": "access"}
 """Released names and their replacements. They still work, but help and completion do not offer them."""
+_RENAMED_SUBCOMMANDS: Final = {"token revoke": "revoke token"}
 _LISTED: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
 COMMANDS: Final = _LISTED | {old: _LISTED[new] for old, new in RENAMED.items()}
 
@@ -121,4 +121,4 @@ COMMANDS: Final = _LISTED | {old: _LISTED[new] for old, new in RENAMED.items()}
 def current_name(words: str) -> str:
     """Return a command's full name, such as `reports add`, in today's spelling."""
     first, space, rest = words.partition(" ")
-    return RENAMED.get(first, first) + space + rest
+    return _RENAMED_SUBCOMMANDS.get(words, RENAMED.get(first, first) + space + rest)

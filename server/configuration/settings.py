@@ -158,7 +158,7 @@ class ClientSection(ConfigSection):
 
 
 class PasskeySection(ConfigSection):
-    """An operator's passkey. `remit operator` writes these entries."""
+    """An operator's passkey. `remit people` writes these entries."""
 
     id: str = Field(pattern=r"^[A-Za-z0-9_-]+$")
     """WebAuthn credential ID, in base64url."""
@@ -180,7 +180,7 @@ class OperatorSection(ConfigSection):
     key: str = ""
     """The public key (`ed25519:...`) of the operator's key file. Required unless `passkeys` is set."""
     passkeys: tuple[PasskeySection, ...] = ()
-    """Passkeys for the console, each with `id`, `public_key`, `origin` and `added`. `remit operator` writes them."""
+    """Passkeys for the console, each with `id`, `public_key`, `origin` and `added`. `remit people` writes them."""
     key_approves: bool = True
     """Set to false to accept only a passkey for approvals and approval rules. The key still signs other actions."""
     aliases: tuple[str, ...] = ()

@@ -131,7 +131,7 @@ def _operator_problems(settings: Settings) -> Iterator[ConfigProblem]:
         if section.model_fields_set.isdisjoint(("key", "passkeys")):
             fix = (
                 "Add the public key, or delete the section and invite them with the same roles and limits: "
-                "see `remit operator invite --help`."
+                "see `remit people invite --help`."
             )
             yield ConfigProblem(f"operator.{name}.key", "the operator has no key or passkey", fix)
 

@@ -149,7 +149,7 @@ def _check_key_files(config: Config) -> Iterator[Symptom]:
         if not (section.key and os.access(key, os.R_OK)):
             continue
         first = "Run" if section.passkeys else "Create a passkey after `remit login`, then run"
-        fix = f"{first} `remit operator passkey-only {name}`."
+        fix = f"{first} `remit people passkey-only {name}`."
         approves = section.key_approves and OperatorRole.APPROVE in section.roles
         if approves:
             detail = f"whoever can read {key} can approve"

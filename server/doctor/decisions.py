@@ -35,5 +35,5 @@ async def check_decisions(at: Installation) -> tuple[Symptom, ...]:
     if not strange:
         return (Symptom(code="decisions_signed", detail=f"{len(opened)} open"),)
     detail = f"{len(strange)} open decisions have no valid operator signature: {', '.join(strange[:NAMED_MAX])}"
-    fix = "Check them with `remit decision show`, then run `remit decision close` and `remit decision open`."
+    fix = "Check them with `remit access show`, then run `remit access close` and `remit access open`."
     return (Symptom(code="decision_not_signed", severity=Severity.WARNING, detail=detail, fix=fix),)

@@ -53,7 +53,7 @@ def operator_symptoms(config: Config) -> Iterator[Symptom]:
     yield from broken
     yield from _check_passkeys_and_limits(config)
     if uncovered := ", ".join(_places_without_approvers(config.settings)):
-        fix = "Run `remit operator invite NAME`, or extend intents and sites in an [operator.NAME] section."
+        fix = "Run `remit people invite NAME --approve`, or extend intents and sites in an [operator.NAME] section."
         yield Symptom(code="too_few_approvers", severity=Severity.WARNING, detail=uncovered, fix=fix)
     if not broken:
         yield Symptom(code="operators_can_approve", detail=", ".join(sorted(known)))
@@ -63,7 +63,7 @@ def _check_passkeys_and_limits(config: Config) -> Iterator[Symptom]:
     settings, origin = config.settings, config.settings.console.origin()
     for name, section in settings.operator.items():
         if origin and (section.passkeys or not section.key) and all(p.origin != origin for p in section.passkeys):
-            fix = f"Run `remit operator invite {name} --add-device`."
+            fix = f"Run `remit people invite {name} --add-device`."
             detail = f"{name} has no passkey for {origin}"
             yield Symptom(code="passkey_missing", severity=Severity.WARNING, detail=detail, fix=fix)
         unknown = [each for each in section.intents or () if each.partition(".")[0] not in settings.grants()]

@@ -173,7 +173,7 @@ def _notice(edit: AccessEdit, subject: str, found: list[_Difference], now_ms: in
         text, undo = f"{author} added {subject} ({details}).", f"run `remit people remove {subject}`"
     elif details == "; ".join(added):
         text = f"{author} added a way to log in and sign as {subject}: {details}."
-        undo = f"run `remit operator remove {subject} --passkey {added[0].removeprefix(PASSKEY)}`"
+        undo = f"run `remit people remove {subject} --passkey {added[0].removeprefix(PASSKEY)}`"
     else:
         text, undo = f"{author} changed the access of {subject}: {details}.", "ask an administrator"
     advice = f"If you did not expect this, {undo}."

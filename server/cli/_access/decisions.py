@@ -1,4 +1,4 @@
-"""`remit decision`: manages decisions, the signed records of what an agent may propose, how often and until when."""
+"""`remit access`: manages decisions, the signed records of what an agent may propose, how often and until when."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from server._access.tokens import DecisionScope
     from server.installation import Installation
 
-decisions = new_command_group("Manage what agents may propose (also `remit access`).")
+decisions = new_command_group("Manage what agents may propose.")
 
 DecisionArgument = Annotated[str, typer.Argument(help="Decision ID or prefix.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
@@ -61,7 +61,8 @@ ReadDraftsOption = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    app.add_typer(decisions, name="decision")
+    app.add_typer(decisions, name="access")
+    app.add_typer(decisions, name="decision", hidden=True)
 
 
 @decisions.command("open")
@@ -218,7 +219,7 @@ async def require_decision(at: Installation, decision_id: str) -> StoredDecision
         raise CommandFailed(
             "decision_not_found",
             f"Decision {decision_id} was not found.",
-            "Run `remit decision ls --all` to list decisions.",
+            "Run `remit access ls --all` to list decisions.",
         )
     return found
 

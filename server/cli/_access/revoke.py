@@ -34,8 +34,8 @@ REVOKED: Final = "revoked by an operator"
 _CLIENT: Final = "mcp-host:"
 _SEE: Final = {
     RevocationKind.TOKEN: "Token IDs start with tok_. List them with `remit token ls`.",
-    RevocationKind.DECISION: "See `remit decision ls`.",
-    RevocationKind.AGENT: "See `remit decision ls`.",
+    RevocationKind.DECISION: "See `remit access ls`.",
+    RevocationKind.AGENT: "See `remit access ls`.",
     RevocationKind.CLIENT: "See `remit token ls`.",
     RevocationKind.KEY: "See `remit keys ls`.",
     RevocationKind.TENANT: "The tenant name is under [gateway] in remit.toml.",

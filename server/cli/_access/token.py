@@ -63,7 +63,7 @@ if TYPE_CHECKING:
 
 RENEW_BEFORE_S: Final = 120
 
-tokens = new_command_group("Issue, inspect and revoke agent tokens.")
+tokens = new_command_group("Issue, list and inspect agent tokens.")
 
 DecisionOption = Annotated[
     str | None,
@@ -72,7 +72,7 @@ DecisionOption = Annotated[
         "--decision",
         help=(
             "Issue under an existing decision (an operator's signed permission for an agent) instead of a"
-            " new one. `remit decision ls` lists the IDs."
+            " new one. `remit access ls` lists the IDs."
         ),
     ),
 ]
@@ -107,7 +107,7 @@ _BytesOption = Annotated[
 ]
 WatchOption = Annotated[
     bool,
-    typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit decision ls`)."),
+    typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit access ls`)."),
 ]
 TtlOption = Annotated[
     str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
@@ -419,7 +419,7 @@ def check_agent(decision: DecisionRecord, agent: str) -> None:
 
     if decision.agent != agent_subject(agent):
         bare = decision.agent.removeprefix("agent:")
-        fix = f"Use --agent {bare}, or another decision (`remit decision ls`)."
+        fix = f"Use --agent {bare}, or another decision (`remit access ls`)."
         raise CommandFailed("agent_differs", f"Decision {decision.dec} belongs to agent {bare}.", fix, ExitCode.AUTH)
 
 
@@ -451,7 +451,7 @@ def _token_request(
         raise CommandFailed(
             "intent_not_decided",
             f"Decision {decision.dec} allows only {allowed or 'status queries'}.",
-            "Change --intent, or choose another decision from `remit decision ls`.",
+            "Change --intent, or choose another decision from `remit access ls`.",
             ExitCode.AUTH,
         )
     if wanted.unpublish and not decision.may_unpublish:
@@ -551,7 +551,7 @@ def _token_status(row: dict[str, Any]) -> str:
     return "expired" if row["expired"] else str(row["refused"] or "valid").replace("_", " ")
 
 
-@tokens.command("revoke")
+@tokens.command("revoke", hidden=True)
 def revoke(
     token_id: Annotated[str, typer.Argument(help="Token ID (tok_…).")],
     reason: ReasonOption = REVOKED,

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._people.operator import note_joining, note_other_hosts
+from server.cli._people.operator import note_approving_key, note_joining, note_other_hosts
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
@@ -37,12 +37,14 @@ def confirm(
 
     async def run_confirm(at: Installation) -> None:
         for name, code in codes.items():
-            await check_code(at, name, code, invite_command="remit people invite")
+            await check_code(at, name, code)
         for name, code in codes.items():
             await confirm_invitation(at, name, code)
         people, output = load_config(at.config.home).settings.operator, Output(as_json)
         lines = [f"{name} can now {describe_access(people[name].model_dump())}." for name in codes]
         output.show({"confirmed": list(codes)}, *map(text_line, lines))
+        for name in codes:
+            note_approving_key(at, name, output)
         note_other_hosts(at, output)
         await note_joining(at, output)
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _HEADS: Final = ("person", "roles", "connects agents on", "approves on", "passkeys", "agents")
 _FIX: Final = (
-    "End what should not be there with `remit people remove NAME`, `remit operator remove NAME --passkey CODE`, "
+    "End what should not be there with `remit people remove NAME`, `remit people remove NAME --passkey CODE`, "
     "`remit people set NAME` or `remit revoke agent NAME`. Then run `remit people confirm-restore` again."
 )
 

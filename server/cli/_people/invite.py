@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -9,10 +10,12 @@ import typer
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import format_timestamp
 from server.cli._access.limits import LimitOptions, ReadOnlyOption, TableOption, UntilOption
+from server.cli._people import operator
 from server.cli._people.operator import INVITATION_S_MAX
 from server.cli._people.wording import describe_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
 from server.cli.output import Output
+from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
@@ -26,7 +29,8 @@ def invite(
     use: Annotated[bool, typer.Option("--use", help="Let them connect their own agents.")] = False,
     approve: Annotated[bool, typer.Option("--approve", help="Let them approve other people's changes.")] = False,
     system: Annotated[
-        list[str] | None, typer.Option(help="Limit them to this system (default: all). Repeatable.")
+        list[str] | None,
+        typer.Option(help="Limit them to this system, or an approver to SYSTEM.TOOL (default: all). Repeatable."),
     ] = None,
     ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
     home: HomeOption = None,
@@ -34,22 +38,37 @@ def invite(
     read_only: ReadOnlyOption = False,
     table: TableOption = None,
     until: UntilOption = None,
+    role: Annotated[list[OperatorRole] | None, typer.Option(help="Give them this role. Repeatable.")] = None,
+    site: Annotated[
+        list[str] | None, typer.Option("--site", "--place", help="Limit an approver to this site or place. Repeatable.")
+    ] = None,
+    add_device: Annotated[bool, typer.Option("--add-device", help="Let an existing person add a passkey.")] = False,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Remove an existing person's passkeys now, and let them create another.")
+    ] = False,
 ) -> None:
     """Print a single-use invitation for each person.
 
-    Without --use or --approve, they may do both. With --read-only or --table, they use agents, and approve only with
-    --approve. An invitation grants nothing until `remit people confirm`.
+    Without --use, --approve or --role, they may use agents and approve. With --read-only or --table, they use agents,
+    and approve only with --approve. An invitation grants nothing until `remit people confirm`.
     """
     from server._people import invitations as _invitations
     from server.agent_api.results import format_time
-    from server.configuration._system_limits import enclosing_limits, systems_key
+    from server.configuration._system_limits import enclosing_limits
 
     valid_s, people = parse_duration_s(ttl), distinct_values(names)
     if not 0 < valid_s <= INVITATION_S_MAX:
         raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
     options = LimitOptions(read_only, table, until)
+    if add_device or replace:
+        if len(people) > 1 or any((use, approve, role, system, site, read_only, table, until)):
+            message = "--add-device and --replace take one name, and keep that person's roles and limits."
+            raise CommandFailed("usage", message, "To change those, run `remit people set`.", ExitCode.USAGE)
+        operator.invite(people[0], add_device=add_device, replace=replace, ttl=ttl, home=home, as_json=as_json)
+        return
     chosen = {"use": use or options.limits_writes, "approve": approve}
-    roles = [role for role in chosen if chosen[role]] or list(chosen)
+    named = [each for each in chosen if chosen[each]] + [each.value for each in role or ()]
+    roles = list(dict.fromkeys(named or chosen))
 
     async def run_invite(at: Installation) -> None:
         settings = at.config.settings
@@ -59,11 +78,12 @@ def invite(
         for name in people:
             _check_new_name(settings, name)
         systems = distinct_values(system)
-        section = {"roles": roles, **systems_key(settings, systems), **options.new_keys(at, systems or None)}
+        section = _section(at, people[0], roles, systems, distinct_values(site))
+        section |= options.new_keys(at, systems or None)
         replaced = [each.name for each in _invitations.invitations_of(at) if each.name in people]
         invitations = [await _invitations.invite(at, name, section, valid_s) for name in people]
         if as_json:
-            section |= enclosing_limits(settings, systems) if systems else {}
+            section |= enclosing_limits(settings, systems) if "systems" in section else {}
             rows = [
                 {"name": each.name, "url": each.url, "expires_at": format_time(each.expires_at_ms), **section}
                 for each in invitations
@@ -83,6 +103,23 @@ def invite(
     with_installation(home, run_invite)
 
 
+def _section(
+    at: Installation, name: str, roles: list[str], systems: Collection[str], sites: Collection[str]
+) -> dict[str, Any]:
+    """Return a new person's roles and systems. Only someone without agents can have a part of a system."""
+    from server.configuration._system_limits import known_systems, systems_key
+
+    settings = at.config.settings
+    others = set(systems) - known_systems(settings).keys()
+    if not sites and not any(each.partition(".")[0] in settings.grants() for each in others):
+        return {"roles": roles, **systems_key(settings, systems)}
+    if "use" in roles:
+        message = "Someone who uses agents can be limited only to whole systems."
+        fix = f"Invite them with --approve alone, or use --system with: {', '.join(sorted(known_systems(settings)))}."
+        raise CommandFailed("unknown_system" if others else "usage", message, fix, ExitCode.USAGE)
+    return operator.new_section(at, name, roles, systems, sites)
+
+
 def _check_new_name(settings: Settings, name: str) -> None:
     from server._access.own_agents import PERSON_CHARS_MAX
 
@@ -92,7 +129,7 @@ def _check_new_name(settings: Settings, name: str) -> None:
     if name in settings.operator:
         fix = (
             f"To change their access, run `remit people set {name}`. "
-            f"For another passkey, run `remit operator invite {name} --add-device`."
+            f"For another passkey, run `remit people invite {name} --add-device`."
         )
         raise CommandFailed("operator_exists", f"{name} is already on this server.", fix, ExitCode.USAGE)
 
@@ -105,4 +142,6 @@ def _print_invitations(invitations: list[Invitation], section: dict[str, Any]) -
         else:
             print(f"Send {each.name} this link, to open in a browser.\n\n  {each.url}\n")
     print(f"They will be able to {describe_access(section)}.")
+    if other_roles := [role for role in section["roles"] if role not in ("use", "approve")]:
+        print(f"Their other roles: {', '.join(other_roles)}.")
     print(f"An invitation works once, until {format_timestamp(invitations[0].expires_at_ms)}.")

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
+import typer
+
+from server.cli._people.operator import list_operators
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, render_table, text_line
 
@@ -15,10 +18,20 @@ if TYPE_CHECKING:
 _HEADS: Final = ("person", "state", "connects agents on", "approves on", "other roles", "agents")
 
 
-def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
+def ls(
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+    passkeys: Annotated[
+        bool, typer.Option("--passkeys", help="List their keys, passkeys and open invitations instead.")
+    ] = False,
+) -> None:
     """List people, what they can do, and their agents."""
     from server._people.directory import list_people
     from server._people.self_approval import describe_policy
+
+    if passkeys:
+        list_operators(home, as_json)
+        return
 
     async def run_ls(at: Installation) -> None:
         people, settings = await list_people(at), at.config.settings

@@ -1,4 +1,4 @@
-"""`remit operator`: invites, lists and removes operators."""
+"""The hidden `operator` group, with its released defaults and JSON. `remit people` uses its passkey commands."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from server.exits import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from server.installation import Installation
 
-operator = new_command_group("Invite, list and remove the people who approve.")
+operator = new_command_group("The older form of `remit people`.")
 Name = Annotated[str, typer.Argument(help="Name of the operator, e.g. ben.")]
 AdministratorOption = Annotated[
     str | None,
@@ -38,6 +38,9 @@ AdministratorOption = Annotated[
         help="Your name or key file, for the record (default: REMIT_OPERATOR_KEY, then the home's only key).",
     ),
 ]
+PasskeyOption = Annotated[
+    str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit people ls --passkeys`).")
+]
 INVITATION_S_MAX: Final = 30 * 86_400
 _NO_LONGER_VALID: Final = "Approvals, rules and decisions signed by this {} are no longer valid."
 
@@ -46,7 +49,7 @@ operator.command("add-phone")(add_phone)
 
 
 def register(app: typer.Typer) -> None:
-    app.add_typer(operator, name="operator")
+    app.add_typer(operator, name="operator", hidden=True)
 
 
 @operator.command("invite")
@@ -72,7 +75,7 @@ def invite(
 ) -> None:
     """Print a single-use link with which a colleague creates a passkey.
 
-    They need only a browser. It shows them a code, which you pass to `remit operator confirm`.
+    They need only a browser. It shows them a code, which you pass to `remit people confirm`.
     """
     from server._people import invitations
     from server._people.operator_config import remove_all_passkeys
@@ -91,7 +94,7 @@ def invite(
         if add_device or replace:
             named_operator(settings, name)
         else:
-            section = _new_section(
+            section = new_section(
                 at,
                 name,
                 distinct_values(role) or (OperatorRole.APPROVE,),
@@ -107,7 +110,7 @@ def invite(
         if section is None:
             _explain_former_passkeys(at, name, output, are_removed=replace)
         print(f"Send this link to {name}. It works once, until {until}.\n\n  {invitation.url}\n")
-        print(with_home(f"When {name} sends you their code, run `remit operator confirm {name} CODE`.", home))
+        print(with_home(f"When {name} sends you their code, run `remit people confirm {name} CODE`.", home))
         if section and not settings.team.is_shared:
             output.note("Every operator can read all commands, including those that they cannot approve.")
         if settings.console.public_url is None:
@@ -125,9 +128,10 @@ def _explain_former_passkeys(at: Installation, name: str, output: Output, *, are
         output.note(f"The present passkeys of {name} keep working. If one is lost, run this again with --replace.")
 
 
-def _new_section(
+def new_section(
     at: Installation, name: str, roles: Collection[str], intents: Collection[str], sites: Collection[str]
 ) -> dict[str, list[str]]:
+    """Return the settings of a person who is limited to these intents, tools and sites. Raises CommandFailed."""
     settings = at.config.settings
     if name in settings.operator:
         fix = "Choose another name, or use --add-device to give this operator another passkey."
@@ -165,11 +169,7 @@ def confirm(
         output.show(
             {"operator": name, "passkey": passkey.code}, text_line(f"{name} can now log in at {passkey.origin}")
         )
-        section = at.config.settings.operator.get(name)
-        if section and section.key and section.key_approves:
-            output.note(
-                with_home(f"To stop the key file from approving, run `remit operator passkey-only {name}`.", home)
-            )
+        note_approving_key(at, name, output)
         note_other_hosts(at, output)
 
     with_installation(home, run_confirm)
@@ -249,9 +249,7 @@ def _operator_row(person: dict[str, Any]) -> tuple[str, ...]:
 @operator.command("remove")
 def remove(
     name: Name,
-    passkey: Annotated[
-        str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit operator ls`).")
-    ] = None,
+    passkey: PasskeyOption = None,
     administrator: AdministratorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
@@ -300,6 +298,13 @@ async def _remove_operator(at: Installation, name: str, key: str | None) -> tupl
         return {}, [said]
     fix = advice_with_home(f"To end them and their waiting proposals, run `remit people remove {name}`.")
     return {"agents_left": agents}, [said, f"These agents of {name} may still have access: {', '.join(agents)}. {fix}"]
+
+
+def note_approving_key(at: Installation, name: str, output: Output) -> None:
+    """After a passkey was added, say if the person's key file can still approve."""
+    section = at.config.settings.operator.get(name)
+    if section and section.key and section.key_approves:
+        output.note(advice_with_home(f"To stop the key file from approving, run `remit people passkey-only {name}`."))
 
 
 def note_other_hosts(at: Installation, output: Output) -> None:

@@ -1,4 +1,4 @@
-"""`remit people`: manages who uses a shared server. Each command has its own module."""
+"""`remit people`: manages who approves and who uses agents. Each command has its own module."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from server.cli._people import (
     emergency,
     invite,
     ls,
+    operator,
+    phone,
     remove,
     rules,
     self_approval,
@@ -18,7 +20,7 @@ from server.cli._people import (
 )
 from server.cli.help_text import new_command_group
 
-people = new_command_group("Invite and manage the people on a shared server.")
+people = new_command_group("Invite people, and manage their roles and passkeys.")
 people.command("invite")(invite.invite)
 people.command("confirm")(confirm.confirm)
 people.command("confirm-restore")(confirm_restore.confirm_restore)
@@ -26,6 +28,8 @@ people.command("set")(change.change)
 people.command("rules")(rules.rules)
 people.command("ls")(ls.ls)
 people.command("remove")(remove.remove)
+people.command("add-phone")(phone.add_phone)
+people.command("passkey-only")(operator.passkey_only)
 people.command("self-approval")(self_approval.self_approval)
 people.command("two-approvers")(two_approvers.two_approvers)
 people.command("emergency")(emergency.emergency)
@@ -33,3 +37,4 @@ people.command("emergency")(emergency.emergency)
 
 def register(app: typer.Typer) -> None:
     app.add_typer(people, name="people")
+    operator.register(app)

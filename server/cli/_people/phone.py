@@ -1,4 +1,4 @@
-"""`remit operator add-phone`: gives the console an HTTPS address, sends alerts to a phone, and enrolls its passkey."""
+"""`remit people add-phone`: gives the console an HTTPS address, sends alerts to a phone, and enrolls its passkey."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def add_phone(
     """Approve and get alerts on your phone.
 
     This gives the console an HTTPS address, sets up alerts through ntfy, and shows a QR code with which the phone
-    creates a passkey. Keep `remit up` running. With --json it asks nothing, and `remit operator confirm` completes it.
+    creates a passkey. Keep `remit up` running. With --json it asks nothing, and `remit people confirm` completes it.
     """
     from server._permissions.operators import named_operator
     from server.configuration.loader import load_config

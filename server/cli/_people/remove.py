@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli._people.operator import AdministratorOption, note_joining, note_other_hosts
+from server.cli._people.operator import AdministratorOption, PasskeyOption, note_joining, note_other_hosts
+from server.cli._people.operator import remove as remove_from_operator
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 
@@ -20,6 +21,7 @@ def remove(
     operator: AdministratorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    passkey: PasskeyOption = None,
 ) -> None:
     """Remove a person with their agents, rules and proposals.
 
@@ -28,6 +30,10 @@ def remove(
     """
     from server._people.operator_config import administrator_name
     from server._people.removal import remove_person
+
+    if passkey is not None:
+        remove_from_operator(name, passkey, operator, home, as_json)
+        return
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)

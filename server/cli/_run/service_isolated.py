@@ -86,7 +86,7 @@ def _next_steps(done: Installed) -> Iterator[str]:
     admin = f"sudo {done.isolation.admin}"
     yield "\nYour clients keep working. The keys were replaced, which ended earlier tokens and the old key's rules."
     yield f"\n1. Unless you have a passkey, create one with this link:\n   {done.invitation}"
-    yield f"   Then run: {admin} operator confirm {done.operator} CODE"
+    yield f"   Then run: {admin} people confirm {done.operator} CODE"
     yield "2. Check that you know everyone who can approve:"
     for each in done.approvers:
         passkeys = [f"passkey {code}" for code in each["passkeys"]]

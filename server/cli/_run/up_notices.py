@@ -48,7 +48,7 @@ def describe_alerts(config: Config) -> str:
     places = ", ".join([*desktop, *lists]) or "only this terminal"
     if config.settings.team.is_shared and not lists:
         return f"{places}. To send them to Slack, run `remit up --slack -` and paste a webhook URL."
-    return places if lists else f"{places}. To get them on a phone, run `remit operator add-phone`."
+    return places if lists else f"{places}. To get them on a phone, run `remit people add-phone`."
 
 
 class ServerNotices:

@@ -1,6 +1,6 @@
 """The pages on which people create passkeys.
 
-An invited person's passkey waits in the database for `remit operator confirm`. A logged-in operator can add one
+An invited person's passkey waits in the database for `remit people confirm`. A logged-in operator can add one
 directly, but only where the console could read that operator's key file anyway, as under `remit up`. Any other console
 never writes the configuration.
 """

@@ -182,7 +182,7 @@ async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirm
     monkeypatch.setattr(_phone, "POLL_S", 0.01)
     monkeypatch.setattr(_phone, "WAIT_S", 30)
     configure(office, "[console]\nenabled = true # keep this")
-    words = ("operator", "add-phone", "--ntfy", "http://127.0.0.1:9")
+    words = ("people", "add-phone", "--ntfy", "http://127.0.0.1:9")
     adding = asyncio.create_task(office.asks(*words, as_json=False))
     await until(lambda: scanned or adding.done())
     async with open_installation(load_config(office.home)) as at:

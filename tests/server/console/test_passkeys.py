@@ -256,7 +256,7 @@ def test_edits_keep_a_hand_written_configuration(desk):
 
 
 async def test_a_key_file_can_be_stopped_from_approving_once_a_passkey_exists(world, office, console, worker, caplog):
-    assert (await office.asks("operator", "passkey-only")).error == "passkey_missing"
+    assert (await office.asks("people", "passkey-only")).error == "passkey_missing"
     olivia, command_id = await enrolled(office, console, "olivia", "--add-device"), await world.until_approval()
     assert "key_can_approve" in (await office.asks("doctor", "--offline")).document["ways_around"]
     assert (await olivia.submit(await olivia.get("/passkeys"), "/passkeys/only")).json() == {"go": "/"}

@@ -20,8 +20,8 @@ async def test_the_advised_invitation_has_the_terms_of_the_one_that_failed(team)
     for command in (
         "people invite cat --system shop --use",
         "people invite cat --system shop --system crm --approve --ttl 1h",
-        "operator invite cat --role audit --role approve --system shop.sql --site default",
-        "operator invite ann --add-device",
+        "people invite cat --role audit --role approve --system shop.sql --site default",
+        "people invite ann --add-device",
     ):
         name = command.split()[2]
         await team.run(*command.split())

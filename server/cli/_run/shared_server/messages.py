@@ -51,7 +51,7 @@ def consequences(before: Config, after: Settings) -> Iterator[str]:
         if origins and url not in origins:
             yield (
                 f"{name}'s passkeys work only at {' and '.join(origins)}. "
-                f"For a new one, run `remit operator invite {name} --add-device`."
+                f"For a new one, run `remit people invite {name} --add-device`."
             )
 
 
