@@ -363,6 +363,16 @@ class GroupView:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ProgressView:
+    """How far a write in batches has come. `seconds_left` is an estimate, and None unless the write is moving."""
+
+    done: int
+    total: int
+    unit: str
+    seconds_left: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CommandView:
     """The status of a command. It claims only what the journal proves.
 
@@ -450,6 +460,7 @@ class CommandView:
     undone_by: str | None = None
     readiness: str | None = None
     """How a stored write is doing: pending, ready, stuck or reverted. None if there is nothing to report."""
+    progress: ProgressView | None = None
 
     @property
     def titled_message(self) -> str:

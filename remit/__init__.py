@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from adapters.transport.network import NetworkSettings, Proxy
     from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
     from execution.api._compare import compare
-    from execution.api._connector import Call, Connector, Done, Fact, Incomplete, Preview, Read, Undo, Write
+    from execution.api._connector import Batch, Call, Connector, Done, Fact, Incomplete, Preview, Read, Undo, Write
     from execution.api._credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
     from execution.api._secrecy import Judgment, Secrecy, is_secret_name, judge_values
     from execution.api.model import (
@@ -46,6 +46,7 @@ if TYPE_CHECKING:
         Step,
         Unavailable,
     )
+    from execution.core._calls.batches import Progress
     from execution.core._calls.changes import Change, ChangeAction, ChangeList, DecimalText
     from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core.outcomes import (
@@ -70,6 +71,7 @@ if TYPE_CHECKING:
 __all__ = [
     "CREDENTIAL_MASK",
     "Absent",
+    "Batch",
     "Bounds",
     "Call",
     "CannotTell",
@@ -103,6 +105,7 @@ __all__ = [
     "Prepared",
     "Present",
     "Preview",
+    "Progress",
     "Proxy",
     "Read",
     "Readiness",

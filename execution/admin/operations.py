@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
+from execution.core._calls.batches import runs_in_batches
 from execution.core._decisions.apply import void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._plans.groups import link_of
@@ -198,7 +199,7 @@ class Operations:
         return Blocker.AWAITING_APPROVAL in saga.root.blocked_by
 
     async def cancel(self, command_id: str, *, operator: str, reason: str, if_restored: bool = False) -> None:
-        """Cancel a command. Refused once the pivot's fence is committed.
+        """Cancel a command. Refused once the pivot's fence is committed, but a write in batches stops after that batch.
 
         With `if_restored`, a pivot that may only have run after a backup is accepted too. The cancellation then takes
         effect if the pivot turns out not to have run.
@@ -209,7 +210,8 @@ class Operations:
             root = saga.root
             if root.is_terminal:
                 raise OperationRefused("already_ended", describe_progress(saga))
-            if root.phase is not Phase.PRE_PIVOT and not (if_restored and _is_unknown_since_restore(saga)):
+            can_stop = root.phase is Phase.PRE_PIVOT or runs_in_batches(saga)
+            if not can_stop and not (if_restored and _is_unknown_since_restore(saga)):
                 raise OperationRefused("too_late", describe_progress(saga))
             if root.ending is not None:
                 raise OperationRefused("already_ended", f"it is already being stopped: {root.ending}")

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel
 
 from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
+from execution.core._calls.batches import Progress
 from execution.core._calls.changes import ChangeList
 from execution.core._plans.readiness import Startup
 
@@ -53,6 +54,7 @@ class Call(Context[ArgsT, ClientT]):
             the key of a lost one, so a system that records keys should record `command_id` with them.
         undo_key: The `key` of the write's undo.
         is_undoable: False if the approver was told that the write cannot be undone.
+        progress: In a write in batches, the `progress` of the latest `Batch` that Remit has recorded.
         memo: The `memo` of the preview that the approver sees, also if that was a plan's. It is None in that preview
             itself, and empty if it left none.
     """
@@ -64,6 +66,7 @@ class Call(Context[ArgsT, ClientT]):
     write_key: str = ""
     undo_key: str = ""
     is_undoable: bool = True
+    progress: Progress | None = None
     memo: Mapping[str, str] | None = field(default=None, repr=False)
 
 
@@ -85,6 +88,8 @@ class Preview:
             that were approved with that state still run, and `apply` then gets it as `call.approved`.
         state_parts: If `state` is one digest, digests of its parts. A provisional preview can then give the parts that
             it knows as its `state`.
+        in_batches: `apply` makes the write piece by piece; see `Batch`. The preview is not repeated, so `state` must
+            hold limits that each batch enforces. It needs a `warning`, and cannot be part of a plan.
         memo: Texts that later previews of the call and its `apply` get as `call.memo`, such as the time of this one.
             They are signed and can be erased, but are neither shown nor compared. The limit is 4 million characters.
         difference: In a later preview, a sentence that says what has changed. The agent gets it if the state differs.
@@ -99,8 +104,25 @@ class Preview:
     startup: Startup | None = None
     former_state: Any = None
     state_parts: Mapping[str, str] | None = None
+    in_batches: bool = False
     memo: Mapping[str, str] = field(default_factory=dict, repr=False)
     difference: str = ""
+
+
+@dataclass(frozen=True)
+class Batch:
+    """What `apply` and `lookup` return while a write in batches is unfinished. The last batch returns a `Result`.
+
+    Remit checks the approval, freezes and cancellations, and then calls `apply` again. The system must count the
+    batches together with their effects. If it has more than `call.progress` says, `apply` must only report them.
+
+    Args:
+        result: The write's result if it is stopped now. Only its `output` may contain the system's content.
+        progress: How far the write has come.
+    """
+
+    result: Result
+    progress: Progress
 
 
 @dataclass(frozen=True)

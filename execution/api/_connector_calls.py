@@ -20,6 +20,7 @@ from execution.api._change_results import show_changes
 from execution.api._connector import (
     MEMO_CHARS_MAX,
     STATE_BYTES_MAX,
+    Batch,
     Call,
     ConditionalWrite,
     Connector,
@@ -40,9 +41,11 @@ from execution.api.redaction import contains_secret, mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, UndoOutlook
 from execution.core._calls.attachments import SEALED, seal_receipt
+from execution.core._calls.batches import BATCHES_IN_PLAN, BATCHES_IN_PLAN_MESSAGE, progress_in, with_progress
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import (
     APPROVED_FIELD,
+    BATCHES_FIELD,
     DIFFERENCE_FIELD,
     FACTS_FIELD,
     FORMER_STATE_FIELD,
@@ -70,6 +73,7 @@ from execution.core.outcomes import (
     CannotTell,
     FailureClass,
     Foreign,
+    Landed,
     LookupResult,
     Present,
     Receipt,
@@ -185,11 +189,15 @@ class ConnectorBinding(BoundIntent):
         if call.step == guard:
             memo = await self._earlier_memo(ports, context)
             return replace(call, approved=None, saved=None, planned=self._planned(context.site), memo=memo)
-        saved = saved_value((await saved_values(ports, context.root_id)).before) if context.unproven else None
+        progress = progress_in(context.last_batch)
+        was_sent = context.unproven or progress
+        saved = saved_value((await saved_values(ports, context.root_id)).before) if was_sent else None
         check = self.results(context).get(guard)
         is_undoable = check is None or not is_final(check.data)
         memo = None if check is None else memo_of(check.data)
-        return replace(call, approved=approved_state(check), saved=saved, is_undoable=is_undoable, memo=memo)
+        return replace(
+            call, approved=approved_state(check), saved=saved, is_undoable=is_undoable, progress=progress, memo=memo
+        )
 
     async def _earlier_memo(self, ports: Ports, context: StepContext) -> Mapping[str, str] | None:
         """Return the memo of the preview that this one repeats: the command's own, or else its plan's."""
@@ -223,6 +231,8 @@ class ConnectorBinding(BoundIntent):
             if problem := _preview_problem(preview, secrets_of(call.settings)):
                 _LOG.warning("the preview of %s.%s is invalid: %s", self.intent.name, self.write.name, problem)
                 return (CheckFinding(code=INVALID, where=context.params["object_id"], message=problem, is_final=True),)
+            if preview.in_batches and (context.is_in_plan or active_projection() is not None):
+                raise Unprepared(FailureClass.BUSINESS, BATCHES_IN_PLAN, message=BATCHES_IN_PLAN_MESSAGE)
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
                 return self._shown(call, preview).receipt()
         except UserCodeError as error:
@@ -261,6 +271,8 @@ class ConnectorBinding(BoundIntent):
             fields[DIFFERENCE_FIELD] = mask_secrets(preview.difference, secrets)
         if preview.warning:
             fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
+        if preview.in_batches:
+            fields[BATCHES_FIELD] = True
         if preview.is_provisional:
             fields[UNSEEN_FIELD] = True
         if preview.startup is not None and self.operation.readiness is not None:
@@ -291,6 +303,9 @@ class ConnectorBinding(BoundIntent):
 
     async def _require_approved_state(self, ports: Ports, context: StepContext) -> None:
         check = self.intent.checks[0]
+        signed = context.receipts.get(self.gate_name(check.name))
+        if signed is not None and BATCHES_FIELD in signed.data:  # each batch enforces the approved limits
+            return
         found = await self._run_check(check, ports, context)
         if isinstance(found, CannotTell):
             raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s, message=found.message)
@@ -332,6 +347,10 @@ class ConnectorBinding(BoundIntent):
 
     async def _call_user_code(self, kind: str, function: Function, ctx: AnyContext) -> Any:
         value = await super()._call_user_code(kind, function, ctx)
+        if isinstance(value, Batch):
+            with catch_user_errors(f"the progress of {self.intent.name}"):
+                receipt = with_progress(value.result.receipt(), value.progress)
+            return Absent(receipt=receipt) if kind == "lookup" else Landed(receipt=receipt)
         if kind == "lookup" and isinstance(value, Incomplete):
             with catch_user_errors(f"the lookup of {self.intent.name}"):
                 receipt = partial_receipt(self._with_read_back(value.result, ctx), value.missing)
@@ -417,6 +436,8 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
     texts = preview.memo.values()
     if not all(isinstance(text, str) for text in texts) or sum(map(len, texts)) > MEMO_CHARS_MAX:
         return f"Its memo must have only texts, with at most {MEMO_CHARS_MAX} characters in all."
+    if preview.in_batches and not preview.warning:
+        return "A write in batches needs a warning that it is not atomic."
     if preview.startup is not None and preview.startup.wait_s not in range(WAIT_MAX_S + 1):
         return f"Its startup must wait a whole number of seconds from 0 to {WAIT_MAX_S}."
     for name, fact in preview.facts.items():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from execution.api._compare import DIFF_FIELD
 from execution.api._write_checks import run_write_check
 from execution.core._calls.attachments import full_receipt, opened_receipt
+from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.check_fields import ADVISORY_FIELD, STATE_FIELD
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._decisions.apply import throttle_name
@@ -33,6 +34,8 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     command_id = rechecked_command(request)
     saga = await env.store.read(lambda conn: registry.find(conn, command_id) and registry.load_saga(conn, command_id))
     if not isinstance(saga, SagaState) or saga.root.is_terminal or saga.root.ending is not None:
+        return _UNKNOWN
+    if runs_in_batches(saga):  # its approval sets limits, and does not depend on the present values
         return _UNKNOWN
     if is_group(saga.root):
         return await _recheck_plan(env, saga)

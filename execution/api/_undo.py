@@ -46,7 +46,7 @@ from execution.engine._rollback_promises import NOT_READ, Footprint
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._commands.saved_values import load_saved_values
-from execution.store._objects.undone import undone_by, undos_of
+from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 
@@ -277,7 +277,7 @@ def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Ca
     """Return the proposal of a command's undo. `freeze` chooses its steps, or raises IntakeRefused."""
     root = original.root
     earlier = undos_of(conn, root)
-    standing = next((each for each in earlier if not each.is_terminal or each.state is State.SUCCESS), None)
+    standing = next((each for each in earlier if not each.is_terminal or is_whole_undo(each)), None)
     proposal = Proposal(
         intent=intent,
         site=root.site,

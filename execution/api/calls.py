@@ -21,6 +21,7 @@ from execution.api.user_code import UserCodeError, call_user_code, catch_user_er
 from execution.catalog import Place
 from execution.core import command
 from execution.core._calls.attachments import SALT, SEALED, seal_receipt
+from execution.core._calls.batches import reported_progress
 from execution.core._calls.refusals import REFUSALS
 from execution.core._calls.undo import KEY_UNAVAILABLE
 from execution.core.definition import Action, CheckFinding
@@ -397,6 +398,8 @@ def _sanitize_outcome(outcome: T, secrets: Sequence[str], fallback_id: str) -> T
 
 def _seal_if_erasable(outcome: T, context: command.StepContext) -> T:
     """Keep a result's values out of the journal if the command is erasable."""
+    if reported_progress(outcome):  # it has only counts, and a saga would load one document for each batch
+        return outcome
     found: Any = outcome
     if SEALED in context.params and isinstance(found, Receipt):
         found = seal_receipt(found, context.params)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import dropwhile
 from typing import Final
 
+from execution.core._calls.batches import runs_in_batches
 from execution.core._plans.groups import is_group, link_of, may_have_lost_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
@@ -37,6 +38,8 @@ def withdrawal_obstacle(saga: SagaState, agent: str) -> str | None:
     if is_group(root):
         is_unclear = was_approved(saga) and may_have_lost_calls(saga)
         return "The journal was restored from a backup, so only an operator can stop it." if is_unclear else None
+    if runs_in_batches(saga) and _has_begun(saga):
+        return "It is running in batches. A person can pause or cancel it on its page, and it can then be undone."
     if _has_begun(saga):
         return "It has been sent, so it is too late to withdraw it. Wait for its result."
     return None

@@ -401,5 +401,8 @@ class StepContext:
     """The nested sagas that the command continues without."""
     revision: Mapping[str, Any] = field(default_factory=dict)
     """The `revision` in the latest approval request (see `ApprovalGate.revision`)."""
+    last_batch: Receipt | None = None
+    """The latest report of progress, if the step writes in batches."""
+    is_in_plan: bool = False
     previewed: Mapping[str, Receipt] = field(default_factory=dict)
     """When a plan is previewed again, what this call's checks found for its approver."""

@@ -9,6 +9,8 @@ finished.
 
 Blockers never move a command out of RUNNING, OUTCOME_UNKNOWN or RECONCILING. QUEUED and RETRY_PENDING can be given up
 only if no attempt is unproven; otherwise DOUBT_REMAINS leads back to reconciliation.
+
+A write in batches returns to QUEUED after each one. If a later batch is given up, those before it are its result.
 """
 
 from __future__ import annotations
@@ -60,6 +62,8 @@ class Trigger(StrEnum):
     RULED_ACCEPT = "RULED_ACCEPT"
     RULED_COMPENSATE = "RULED_COMPENSATE"
     ANSWERED_LATE = "ANSWERED_LATE"
+    BATCH_ENDED = "BATCH_ENDED"
+    STOPPED_EARLY = "STOPPED_EARLY"
 
 
 T = Trigger
@@ -88,6 +92,7 @@ TRANSITIONS: Final[Mapping[S, Mapping[Trigger, S]]] = MappingProxyType(
             T.REFUSED: S.FAILED,
             T.VERSION_DIFFERS: S.CONFLICT,
             T.OUTCOME_LOST: S.OUTCOME_UNKNOWN,
+            T.BATCH_ENDED: S.QUEUED,
             **_DOUBT,
         },
         S.RETRY_PENDING: {T.DUE: S.QUEUED, T.GIVEN_UP: S.FAILED, T.DOUBT_REMAINS: S.OUTCOME_UNKNOWN, **_DOUBT},
@@ -100,11 +105,12 @@ TRANSITIONS: Final[Mapping[S, Mapping[Trigger, S]]] = MappingProxyType(
             T.FOUND_FOREIGN: S.CONFLICT,
             T.VERSION_DIFFERS: S.CONFLICT,
             T.STILL_UNKNOWN: S.OUTCOME_UNKNOWN,
+            T.BATCH_ENDED: S.QUEUED,
             T.PERSON_NEEDED: S.NEEDS_REVIEW,
             **_DOUBT,
         },
         S.CONFLICT: {T.PERSON_NEEDED: S.NEEDS_REVIEW},
-        S.FAILED: {T.PERSON_NEEDED: S.NEEDS_REVIEW, T.UNWIND_STARTED: S.COMPENSATING},
+        S.FAILED: {T.PERSON_NEEDED: S.NEEDS_REVIEW, T.UNWIND_STARTED: S.COMPENSATING, T.STOPPED_EARLY: S.SUCCESS},
         S.COMPENSATING: {T.UNWOUND: S.COMPENSATED, T.PERSON_NEEDED: S.NEEDS_REVIEW},
         S.NEEDS_REVIEW: {
             T.RULED_PRESENT: S.SUCCESS,

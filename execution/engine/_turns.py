@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
+from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
 from execution.core._decisions.apply import void_approvals
 from execution.core._plans.groups import is_awaiting_restore_review, link_of
@@ -39,6 +40,7 @@ class Turn:
     order: WriteOrder = WriteOrder.PARALLEL
     line: turns.Line = turns.Line()  # noqa: RUF009 (it is frozen)
     held_after: str | None = None
+    in_batches: bool = False
 
     @property
     def is_now(self) -> bool:
@@ -51,7 +53,7 @@ class Turn:
             return other
 
         def guard(conn: Connection, unit: CommitUnit) -> None:
-            line = turns.read_line(conn, root, self.order)
+            line = turns.read_line(conn, root, self.order, in_batches=self.in_batches)
             if line.ahead or turns.has_any_written(conn, self.line.rivals - line.rivals):
                 raise TurnLost(root.command_id)
             if other is not None:
@@ -85,7 +87,9 @@ def _is_plan_paused(plan_id: str, conn: Connection) -> bool:
 
 
 def _read_turn(saga: SagaState, order: WriteOrder, conn: Connection) -> Turn:
-    turn = Turn(order=order, line=turns.read_line(conn, saga.root, order))
+    in_batches = runs_in_batches(saga)
+    line = turns.read_line(conn, saga.root, order, in_batches=in_batches)
+    turn = Turn(order=order, line=line, in_batches=in_batches)
     previous = _previous_in_selection(conn, saga)
     if previous is None:
         return turn

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core._calls.attachments import AttachmentKind
+from execution.core._calls.batches import reported_progress, since_last_batch
 from execution.core._decisions import decide
 from execution.core._decisions.apply import (
     REBASED,
@@ -27,6 +28,7 @@ from execution.core._decisions.apply import (
     settle_found_attempt,
     step_of,
 )
+from execution.core._decisions.batches import queue_next_batch, record_batch
 from execution.core._decisions.decide import StepDecision
 from execution.core._decisions.outage import is_outage, is_unavailable
 from execution.core._decisions.progress import missed_schedule
@@ -375,10 +377,10 @@ def _new_attempt(drive: LeasedSaga, command_id: str, action: Action[Ports], prep
 
 
 def _attempt_cause(earlier: tuple[Attempt, ...], repeat: ResendPolicy) -> AttemptCause:
-    if not earlier:
-        return AttemptCause.FIRST
     if any(attempt.settlement is AttemptSettlement.OPEN for attempt in earlier):
         return AttemptCause.RESEND_AFTER_ABSENT if repeat is ResendPolicy.NEVER else AttemptCause.REPEAT_BY_KEY
+    if not since_last_batch(earlier):
+        return AttemptCause.FIRST
     return (
         AttemptCause.OPERATOR
         if any(attempt.code in (RULED_ABSENT, REBASED) for attempt in earlier)
@@ -477,6 +479,10 @@ async def _record_response(drive: LeasedSaga, attempt: Attempt, answer: WriteOut
     texts = await conflict_facts(drive, command_id, answer)
 
     def journal_result(draft: UnitOfWork) -> None:
+        if (batch := reported_progress(answer)) is not None:
+            record_batch(draft, current_attempt(draft, attempt, late_s), batch)
+            queue_next_batch(draft, command_id)
+            return
         settle_attempt(draft, current_attempt(draft, attempt, late_s), answer)
         at = drive.step_state(draft.saga, command_id, but=attempt.attempt_id)
         if at.refusal is not None and at.repeat is ResendPolicy.NEVER:

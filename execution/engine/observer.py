@@ -12,8 +12,10 @@ from typing import Any
 
 from execution.core import nested
 from execution.core._calls.attachments import full_receipt, unsealed_plan
+from execution.core._calls.batches import last_batch_receipt
 from execution.core._decisions.apply import action_of, landed_receipt, step_of
 from execution.core._decisions.duplicates import removal_target
+from execution.core._plans.groups import link_of
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker
@@ -49,6 +51,8 @@ def step_context(
         failed_sagas=nested.failed_names(saga),
         expected_version=row.expected_version,
         attempt_number=row.attempt_count + 1,
+        last_batch=last_batch_receipt(saga),
+        is_in_plan=link_of(saga.root) is not None,
         unproven=len(saga.open_attempts(command_id)),
         pivot_at_ms=next(
             (step.completed_at_ms for step in saga.members if step.effect_class is EffectClass.PIVOT), None

@@ -14,6 +14,7 @@ from execution.core._decisions.apply import (
     record_message,
     settle_found_attempt,
 )
+from execution.core._decisions.batches import queue_next_batch, record_found_batch
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object
 from execution.core._decisions.recheck import next_recheck_ms, settle_quiescent_attempts
@@ -85,6 +86,9 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
         if sighting is not None:
             draft.note(command_id, FactType.OBSERVED, _lookup_event_body(sighting, system, asked, "reconcile"))
             record_message(draft, command_id, sighting)
+            if record_found_batch(draft, command_id, sighting):
+                queue_next_batch(draft, command_id)
+                return
             if is_settled:
                 settle_placeholders(draft, command_id)
             if isinstance(sighting, Pending) or {Trigger.FOUND_PRESENT, Trigger.REPEATABLE} & set(decision.moves):

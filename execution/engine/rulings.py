@@ -22,6 +22,7 @@ from execution.core._decisions.apply import (
     settle_found_attempt,
     void_approvals,
 )
+from execution.core._decisions.batches import record_found_batch
 from execution.core._decisions.compensation import plan_removals
 from execution.core._decisions.duplicates import (
     must_keep_own_object,
@@ -89,6 +90,7 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
             reject_ruling(draft, known, refusal, **found)
             return
         draft.put_review(replace(known, closed_at_ms=draft.now_ms))
+        record_found_batch(draft, review.command_id, sighting)
         _apply_verdict(drive, draft, known, sighting)
         _clear_review_flags(draft, review.command_id)
         _end_compensation(draft)

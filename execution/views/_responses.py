@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from execution.core._calls.attachments import SEALED, AttachmentKind, full_receipt
+from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.media import split_media
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._calls.tools import TOOL_ERROR, has_tool_error
@@ -70,7 +71,7 @@ def system_messages(conn: Connection, saga: SagaState) -> tuple[SystemMessage, .
         output, _ = split_media(result.get("output", ""))
         text = str(output.get("text", output) if isinstance(output, dict) else output)[:_EXCERPT_CHARS_MAX]
         return (SystemMessage(step=step, code="tool_error", text=text),) if text else ()
-    unsuccessful = [row for row in saga.members if row.state is not State.SUCCESS]
+    unsuccessful = [row for row in saga.members if row.state is not State.SUCCESS or has_stopped_early(saga.root)]
     newest = (
         attachments.newest_digests(conn, saga.root.command_id) if unsuccessful and _is_custom_intent_saga(saga) else {}
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from execution.catalog import Catalog
+from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.order import WriteOrder, held_after
 from execution.core.command import SagaState
 from execution.core.states import Blocker
@@ -28,7 +29,7 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
     order = catalog.write_order(saga.root)
     if view.state != Blocker.AWAITING_TURN or view.waiting_for is None or order is WriteOrder.PARALLEL:
         return view
-    ahead = turns.read_line(conn, saga.root, order).ahead
+    ahead = turns.read_line(conn, saga.root, order, in_batches=runs_in_batches(saga)).ahead
     if not ahead:
         return view
     first = load_saga(conn, ahead[0]).root

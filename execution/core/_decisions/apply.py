@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from execution.core import nested
 from execution.core._calls.attachments import AttachmentKind
+from execution.core._calls.batches import BATCH, is_batch, reported_progress
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
@@ -101,6 +102,8 @@ def landed_receipt(saga: SagaState, row: Command) -> Receipt | None:
     if row.receipt:
         return parse_receipt(row.receipt)
     for attempt in saga.attempts:
+        if attempt.code == BATCH:
+            continue
         if attempt.command_id == row.command_id and attempt.settlement is AttemptSettlement.LANDED and attempt.receipt:
             return parse_receipt(attempt.receipt)
     return None
@@ -252,6 +255,8 @@ def settle_attempt(draft: UnitOfWork, attempt: Attempt, answer: WriteOutcome, *,
                 else AttemptSettlement.LANDED
             )
             settled = {"settlement": landed, "settled_at_ms": now, "receipt": canonical(text)}
+            if reported_progress(answer):
+                settled |= {"settlement": AttemptSettlement.LANDED, "code": BATCH}
             draft.put_attempt(fast_replace(attempt, settled))
             draft.note(
                 command_id, FactType.LATE_ANSWER if late else FactType.RECEIPT_RECORDED, body | {"receipt": text}
@@ -408,7 +413,8 @@ def settle_found_attempt(draft: UnitOfWork, command_id: str, sighting: LookupRes
     if isinstance(sighting, Pending) and sighting.receipt is not None:
         sighting = Present(receipt=sighting.receipt)
     refused = draft.saga.refused_attempt(command_id)
-    made = draft.saga.effective_attempts(command_id) or ((refused,) if refused else ())
+    made = [each for each in draft.saga.effective_attempts(command_id) if not is_batch(each)]
+    made = made or ([refused] if refused else [])
     if not isinstance(sighting, Present) or sighting.rows != 1 or len(made) != 1:
         return
     ours = sighting.complete or made[0].quiescent_after_s is not None

@@ -12,6 +12,7 @@ from typing import Any
 
 from execution.core import nested
 from execution.core._decisions.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
+from execution.core._decisions.batches import end_after_some_batches
 from execution.core._decisions.duplicates import removable_duplicates, removal_params
 from execution.core._decisions.recheck import recheck_finished_saga
 from execution.core._decisions.stale_gates import pivot_done
@@ -96,6 +97,8 @@ def abandon_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisio
             return outcome
         clear = False
         due.append(outcome.until_ms)
+    if clear and (ended := end_after_some_batches(draft, at)) is not None:
+        return ended
     if clear:
         start_compensation(draft, draft.root.ending or "cancelled", at)
         return Wait(until_ms=at.now_ms)

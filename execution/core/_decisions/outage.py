@@ -15,6 +15,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
+from execution.core._calls.batches import since_last_batch
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.states import AttemptSettlement, ResendPolicy
 
@@ -80,6 +81,5 @@ def attempts_lost_to_outage(saga: SagaState, row: Command, repeat: ResendPolicy)
         return not row.receipt and not (repeat is ResendPolicy.NEVER and attempt.code in _APPLICATION_CRASH)
 
     ruled_ms = max((r.closed_at_ms or 0 for r in saga.reviews if r.command_id == row.command_id), default=0)
-    return sum(
-        a.fenced_at_ms >= ruled_ms and is_outage(a.code) and is_excused(a) for a in saga.attempts_of(row.command_id)
-    )
+    made = since_last_batch(saga.attempts_of(row.command_id))
+    return sum(a.fenced_at_ms >= ruled_ms and is_outage(a.code) and is_excused(a) for a in made)

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from execution.core._calls.batches import is_batch
 from execution.core._decisions.duplicates import must_keep_own_object
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.next_action import DecisionContext, Next, Wait, Watch, earliest, open_review
@@ -68,7 +69,7 @@ def _recheck_failed_pivot(draft: UnitOfWork, at: DecisionContext) -> Next:
 
 def _landed_idempotently(saga: SagaState, row: Command) -> bool:
     """Whether an idempotent resend landed, so that earlier attempts can no longer change anything."""
-    again = (a for a in saga.attempts_of(row.command_id) if a.cause is AttemptCause.REPEAT_BY_KEY)
+    again = (a for a in saga.attempts_of(row.command_id) if a.cause is AttemptCause.REPEAT_BY_KEY and not is_batch(a))
     beside = any(attempt.receipt for attempt in saga.open_attempts(row.command_id))
     return (
         saga.root.state is State.SUCCESS and not beside and any(a.settlement is AttemptSettlement.LANDED for a in again)

@@ -5,6 +5,8 @@ waits only for earlier calls and for writes in flight, so two calls never wait f
 
 An earlier call is *stalled* if its check has failed since a later call passed its own. The server works then, so the
 later call goes on unless both change the same object. After an outage the next check succeeds, and the order holds.
+
+A write in batches can take hours. Once it has begun, it holds up only later writes in batches.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, exists, func, literal_column, or_, select, tuple_
 
+from execution.core._calls.batches import BATCH
 from execution.core._calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core._calls.order import WriteOrder, proposal_order
 from execution.core.command import Approval, Command, DueSaga
@@ -105,6 +108,12 @@ _IN_FLIGHT: Final = CompiledQuery(
     ),
     *("server_", "place_"),
 )
+_IN_BATCHES: Final = CompiledQuery(
+    select(C.command_id).where(
+        _UNFINISHED, _SAME_SERVER, exists().where(_ATTEMPT.root_id == C.command_id, _ATTEMPT.code == _text(BATCH))
+    ),
+    *("tenant_", "server_", "place_"),
+)
 _FIRST_WAITING: Final = (
     select(
         C.command_id,
@@ -152,11 +161,13 @@ def _line_queries(conn: Connection, root: Command, order: WriteOrder) -> list[St
     ]
 
 
-def read_line(conn: Connection, root: Command, order: WriteOrder) -> Line:
+def read_line(conn: Connection, root: Command, order: WriteOrder, *, in_batches: bool = False) -> Line:
     """Find the calls that the command must wait for."""
     sending, earlier, rivals = fetch_each(conn, _line_queries(conn, root, order))
-    if any(is_stalled for _, _, is_stalled in earlier):
-        earlier = _without_stalled(conn, root, order)
+    passed = set() if in_batches or not (sending or earlier) else _running_in_batches(conn, root)
+    if passed or any(is_stalled for _, _, is_stalled in earlier):
+        earlier = [row for row in _without_stalled(conn, root, order) if row[0] not in passed]
+        sending = [row for row in sending if row[0] not in passed]
     everyone = order is WriteOrder.EXCLUSIVE
     in_flight = [
         root_id
@@ -168,6 +179,10 @@ def read_line(conn: Connection, root: Command, order: WriteOrder) -> Line:
         is_paused=bool(earlier) and Blocker.HELD in earlier[0][1].split(","),
         rivals=frozenset(command_id for command_id, principal in rivals if everyone or principal == root.principal),
     )
+
+
+def _running_in_batches(conn: Connection, root: Command) -> set[str]:
+    return {command_id for (command_id,) in _IN_BATCHES.rows(conn, root.tenant, root.object_kind, root.site)}
 
 
 def _without_stalled(conn: Connection, root: Command, order: WriteOrder) -> list[Any]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Select, bindparam, select
 
+from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.undo import undo_object_id, undoes
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
@@ -40,7 +41,12 @@ def undone_by(conn: Connection, root: Command) -> str | None:
     """Return the ID of the command that has undone this one."""
     if root.state is not State.SUCCESS:
         return None
-    return next((each.command_id for each in undos_of(conn, root) if each.state is State.SUCCESS), None)
+    return next((each.command_id for each in undos_of(conn, root) if is_whole_undo(each)), None)
+
+
+def is_whole_undo(undo: Command) -> bool:
+    """Whether an undo has succeeded. One that stopped between batches leaves the rest to another."""
+    return undo.state is State.SUCCESS and not has_stopped_early(undo)
 
 
 def later_successes(conn: Connection, root: Command) -> Iterator[Command]:

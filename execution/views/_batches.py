@@ -1,0 +1,110 @@
+"""The status of a write in batches: how far it has come, how long it has left, and why it stopped."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from itertools import pairwise
+from typing import Final
+
+from execution.core._calls.batches import Progress, has_stopped_early, is_batch, progress_in, recorded_progress
+from execution.core._calls.undo import undoes
+from execution.core._plans.groups import PARTLY_DONE
+from execution.core.command import SagaState, parse_receipt
+from execution.core.states import IN_DOUBT, Blocker, EffectClass, State
+from execution.proposal import CommandView, ProgressView
+
+_MEASURED_BATCHES: Final = 20
+_GAP_MS_MAX: Final = 2_000
+"""A longer time between two batches was a pause, and says nothing about the speed."""
+_POLL_S_MAX: Final = 30.0
+_CAUSES: Final = {
+    "cancelled": "It was cancelled.",
+    "revoked": "Its authorization was revoked.",
+    "abandoned": "An operator abandoned it.",
+    "approval_expired": "Its approval ended, and nobody renewed it.",
+}
+
+
+def with_batch_status(view: CommandView, saga: SagaState) -> CommandView:
+    """Describe a write that has begun and has not made its last batch."""
+    progress = recorded_progress(saga)
+    if progress is None or (saga.root.is_terminal and not has_stopped_early(saga.root)):
+        return view
+    is_moving = view.state == State.RUNNING and not (view.blockers or view.ending or progress.waiting_for)
+    shown = ProgressView(
+        done=progress.done,
+        total=max(progress.total, progress.done),
+        unit=progress.unit,
+        seconds_left=_seconds_left(saga, progress) if is_moving else None,
+    )
+    view = replace(view, progress=shown, live=False)
+    if progress.done:
+        direction = "none" if saga.root.is_terminal else "forward"
+        view = replace(view, answers=replace(view.answers, executed="partly", direction=direction))
+    if saga.root.is_terminal:
+        return _stopped(view, saga, shown)
+    said = f"{view.name} runs in batches, and has done {describe_count(shown)}. {_activity(view, progress, shown)}"
+    poll_s = max(view.next_poll_after_s, min((shown.seconds_left or 0) / 2, _POLL_S_MAX))
+    return replace(view, say_to_user=said.strip(), next_poll_after_s=poll_s)
+
+
+def describe_count(progress: ProgressView) -> str:
+    """Return text such as `12,000 of 274,000 rows`."""
+    return f"{progress.done:,} of {progress.total:,} {progress.unit}"
+
+
+def describe_time_left(seconds: int) -> str:
+    """Return text such as `About 3 minutes are left.`"""
+    if seconds < 100:
+        return f"About {max(seconds, 2)} seconds are left."
+    if seconds < 100 * 60:
+        return f"About {round(seconds / 60)} minutes are left."
+    return f"About {round(seconds / 3600)} hours are left."
+
+
+def _activity(view: CommandView, progress: Progress, shown: ProgressView) -> str:
+    if view.state in IN_DOUBT:
+        return "Remit is checking whether one more batch was written."
+    if view.state == State.NEEDS_REVIEW:
+        return "An operator must review it: `remit review ls`."
+    if view.ending is not None:
+        return "It stops after the current batch."
+    if view.state == Blocker.HELD:
+        return "It is paused by an operator."
+    if awaited := (view.waiting_for.what if view.waiting_for else progress.waiting_for):
+        return f"It is waiting for {awaited}."
+    return "" if shown.seconds_left is None else describe_time_left(shown.seconds_left)
+
+
+def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> CommandView:
+    code = next(row.error_code for row in saga.members if row.effect_class is EffectClass.PIVOT) or ""
+    cause = _CAUSES.get(code, f"The next batch failed with the error {code}, and was rolled back.")
+    if code.startswith("rejected"):
+        cause = "An approver rejected it."
+    remains = "What it has changed stays changed unless it is undone."
+    if undoes(saga.root):
+        remains = "Another undo of the same command continues from there."
+    elif view.undone_by:
+        remains = "That part was undone later."
+    return replace(
+        view,
+        state=PARTLY_DONE,
+        error_code=code,
+        verified=None,
+        say_to_user=f"{view.name} stopped after {describe_count(shown)}. {cause} {remains}",
+        steps=(*view.steps[:-1], replace(view.steps[-1], state=PARTLY_DONE)),
+    )
+
+
+def _seconds_left(saga: SagaState, progress: Progress) -> int | None:
+    recent = [each for each in saga.attempts[-_MEASURED_BATCHES:] if is_batch(each)]
+    first = progress_in(parse_receipt(recent[0].receipt or "")) if recent else None
+    if first is None or progress.done <= first.done:
+        return None
+    elapsed_ms = 0
+    for earlier, later in pairwise(recent):
+        elapsed_ms += min(later.fenced_at_ms - (earlier.settled_at_ms or 0), _GAP_MS_MAX)
+        elapsed_ms += (later.settled_at_ms or 0) - later.fenced_at_ms
+    remaining = max(progress.total - progress.done, 0)
+    return math.ceil(remaining * max(elapsed_ms, 0) / 1000 / (progress.done - first.done))
