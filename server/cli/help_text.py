@@ -37,6 +37,8 @@ sign-in tracker
 up --for claude-desktop --install
 up --new-access --days 90
 up --url https://remit.example.org --slack -
+call query_shop_sql '{"arguments": {"sql": "SELECT count(*) FROM customer"}}'
+call query_command_status --token-file anna.token
 service install
 service install --isolated
 service status

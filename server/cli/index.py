@@ -25,6 +25,7 @@ SECTIONS: Final = {
         "token": CommandIndexEntry("_access.token", "Issue, list and inspect agent tokens."),
         "console": CommandIndexEntry("_run.processes", "Run the web console for approvals and reviews."),
         "login": CommandIndexEntry("_run.processes", "Print a single-use link that logs you in to the console."),
+        "call": CommandIndexEntry("_run.call", "Call a tool as an agent would, without an MCP client."),
         "completion": CommandIndexEntry("completion", "Print a shell completion script."),
     },
     "Inspect": {

@@ -191,6 +191,13 @@ class RemoteGateway:
         assert not isinstance(result, Task), "a task is accepted only if the client has declared the extension"
         return result
 
+    async def call(self, tool: str, arguments: Mapping[str, Any]) -> mcp_types.CallToolResult:
+        """Make a call that no MCP client has sent."""
+        params = mcp_types.CallToolRequestParams(name=tool, arguments=dict(arguments))
+        result = await self._forward_call(None, params, tasks=False)
+        assert not isinstance(result, Task)
+        return result
+
     async def _find_task(self, context: Context, task_id: str) -> Task:
         """Poll a task. It is still working while the gateway is down or the token is being renewed."""
         try:
@@ -210,10 +217,10 @@ class RemoteGateway:
         return task
 
     async def _forward_call(
-        self, context: Context, params: mcp_types.CallToolRequestParams, *, tasks: bool
+        self, context: Context | None, params: mcp_types.CallToolRequestParams, *, tasks: bool
     ) -> mcp_types.CallToolResult | Task:
         arguments: Mapping[str, Any] = params.arguments or {}
-        meta: Mapping[str, Any] = context.meta or {}
+        meta: Mapping[str, Any] = (context.meta if context else None) or {}
         trace = {name: meta[name] for name in _TRACE if isinstance(meta.get(name), str)}
         wanted = {"name": params.name, "arguments": arguments, "_meta": trace}
 

@@ -1,0 +1,86 @@
+"""`remit call`: sends one tool call to the running gateway with an agent's token, in place of an MCP client."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from execution.text.invisible_chars import escape_invisible
+from server.cli.options import HomeOption, JsonOption
+from server.cli.output import Output
+from server.cli.version import installed_version
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from mcp_types import CallToolResult
+
+
+def register(app: typer.Typer) -> None:
+    app.command("call")(call)
+
+
+def call(
+    tool: Annotated[str, typer.Argument(help="The tool's name, e.g. query_shop_sql.")],
+    arguments: Annotated[str, typer.Argument(help="Its arguments, as a JSON object.")] = "{}",
+    token_file: Annotated[
+        Path | None, typer.Option("--token-file", help="The agent's token (default: the one that `remit up` writes).")
+    ] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Call a tool as an agent would, without an MCP client.
+
+    Remit must be running. The call has only the token's access, and a proposal needs approval like any other. It prints
+    the short result that a model reads, or with --json the complete one. A refused call exits with 1.
+    """
+    from server.configuration.loader import load_config
+    from server.transport._brief import brief_result
+
+    parsed = _parse_arguments(arguments)
+    config = load_config(home)
+    url = config.settings.http.url()
+    if url is None:
+        raise CommandFailed("usage", "The gateway's URL is unknown.", "Set [http] public_url.", ExitCode.USAGE)
+    file = token_file or config.home / "tokens" / "writer"
+    if not file.exists():
+        fix = "Start `remit up`, or pass --token-file with a token from `remit token issue`."
+        raise CommandFailed("usage", f"The token file {file} does not exist.", fix, ExitCode.USAGE)
+    result = asyncio.run(_send(url, file, tool, parsed))
+    brief = brief_result(result)
+    if as_json:
+        Output(as_json).show(result.structured_content)
+    else:
+        for line in _result_lines(brief):
+            print(escape_invisible(line))
+    raise typer.Exit(ExitCode.FAILED if brief.is_error else ExitCode.OK)
+
+
+def _parse_arguments(text: str) -> dict[str, Any]:
+    fix = """Put a JSON object in single quotes, as in '{"command_id": "cmd_…"}'."""
+    try:
+        parsed = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise CommandFailed("usage", f"The arguments are not valid JSON: {error}", fix, ExitCode.USAGE) from None
+    if not isinstance(parsed, dict):
+        raise CommandFailed("usage", "The arguments are not a JSON object.", fix, ExitCode.USAGE)
+    return parsed
+
+
+async def _send(url: str, token_file: Path, tool: str, arguments: Mapping[str, Any]) -> CallToolResult:
+    from server.transport.stdio_proxy import open_remote_gateway
+
+    async with open_remote_gateway(url, token_file, installed_version()) as gateway:
+        return await gateway.call(tool, arguments)
+
+
+def _result_lines(result: CallToolResult) -> Iterator[str]:
+    """Yield one line for each field. A system's own text follows the status, and is marked as another's output."""
+    status, *content = (block.text if block.type == "text" else f"({block.type})" for block in result.content)
+    for name, value in (result.structured_content or json.loads(status)).items():
+        yield f"{name}: {value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)}"
+    yield from (f"  | {line}" for text in content for line in text.splitlines())
