@@ -1,4 +1,4 @@
-"""The tables and keys of a declaration. docs/reference/intent-files.md explains them."""
+"""The tables and keys of a declaration. docs/reference/intent-keys.md is generated from their docstrings."""
 
 from __future__ import annotations
 
@@ -84,37 +84,85 @@ class DeclarationTable(BaseModel):
 
 
 class ArgumentTable(DeclarationTable):
+    """An entry of `[arguments]`. A string alone is short for its `type`."""
+
     type: str = "string"
+    """`string`, `integer`, `decimal` (up to 15 digits), `number`, `boolean`, `object` or `json`. Append `[]` for a
+    list and `?` to make it optional, as in `string[]?`. Nulls inside an `object` or `json` value are sent, but an
+    argument that is itself null counts as omitted.
+    """
     description: str | None = None
+    """What the agent reads about the argument."""
     default: JsonValue = None
+    """The value if the agent omits the argument."""
     choices: list[JsonValue] | None = Field(None, min_length=1)
+    """A list of the allowed values."""
     pattern: str | None = None
+    """A regular expression for the whole string."""
     min: float | None = None
+    """The least value of a number, or length of a string."""
     max: float | None = None
+    """The greatest value of a number, or length of a string."""
     places: int | None = Field(None, ge=0, le=12)
+    """The greatest number of decimal places."""
     min_items: int | None = Field(None, ge=0)
+    """The least length of a list."""
     max_items: int | None = Field(None, ge=1)
+    """The greatest length of a list."""
     fields: Arguments | None = None
+    """The members of an `object`, declared like arguments. Without this key, it takes any members."""
     json_schema: str | None = Field(None, alias="schema")
+    """A JSON Schema, in a string, for a `json` argument. Without this key, it takes any value."""
 
 
 Arguments = dict[str, Annotated[ArgumentTable, BeforeValidator(lambda it: {"type": it} if isinstance(it, str) else it)]]
 
 
 class WriteDefaultsTable(DeclarationTable):
-    """The keys of a write for which its system can set defaults."""
+    """The keys of a write for which its system can set defaults.
+
+    The keys from `unknown` to `success` take a list of status codes or a condition. Remit tries the request's keys
+    in this order, then the system's, then the defaults.
+    """
 
     timeout_s: float | None = Field(None, gt=0, le=300)
+    """How long to wait for the response: 20 seconds by default, and at most 300."""
     max_run_s: Seconds | None = None
+    """The server's enforced limit on a request's run time. Without it, an operator decides about a lost request that
+    the lookup does not find.
+    """
     lag_s: Seconds | None = None
+    """How long the lookup can miss a finished write. The default is 5."""
     key_lifetime_s: float | None = Field(None, gt=0, allow_inf_nan=True)
+    """How long a resend is safe. After that, only the lookup or an operator decides. The default is 23 hours, or
+    `inf` for a `PUT` or `DELETE` that sends no key.
+    """
     error_code: str | None = None
+    """An expression for the system's own code. After a failure, operators and the proposing agent see that code and
+    a redacted excerpt of the response.
+    """
     unknown: Rule | None = None
+    """The write may have been applied. By default, anything that the next keys do not cover, including timeouts, 301
+    to 303 and 5xx. So is a 200 with the `error` `internal_error` or `fatal_error`, unless a condition names that
+    code.
+    """
     retry: Rule | None = None
+    """It was not applied, and is tried again later. By default 401, 429, GraphQL throttling, and 403, so that you
+    can grant a missing permission. A 403 with `Retry-After` or `X-RateLimit-Remaining: 0` is retried even with
+    `rejected = [403]`.
+    """
     exists: Rule | None = None
+    """It was already done. The lookup, if there is one, must confirm that."""
     conflict: Rule | None = None
+    """Someone else changed the object, and a review opens. By default 409 and 412."""
     rejected: Rule | None = None
+    """It was not applied, and never will be. By default 307, 308, 400, 402, 404, 405, 406, 410, 411, 413, 414, 415,
+    422, 428, and GraphQL user errors with a null object.
+    """
     success: Rule | None = None
+    """It was applied. Setting this key replaces the default: 2xx, unless the body is HTML, is broken JSON, is an XML
+    error, has `error`, `errors` or GraphQL user errors, or has a false `ok` or `success`.
+    """
 
 
 class BasicAuthTable(DeclarationTable):
@@ -132,24 +180,59 @@ class OAuthTable(DeclarationTable):
 
 
 class SystemTable(WriteDefaultsTable):
+    """`[systems.NAME]` is an API or MCP server, with its own rate limit and circuit breaker."""
+
     url: str | None = None
+    """The API's base URL or the MCP server's endpoint. Only an MCP server's can have a query. The proxy and CA file
+    in `[network]` apply.
+    """
     plain_http: bool = False
+    """Allow `http://` for a host other than loopback."""
     encoded_slashes: bool = False
+    """Send a slash in a path value as `%2F`, instead of refusing it."""
     bearer: str | None = None
+    """A bearer token."""
     basic: BasicAuthTable | None = None
+    """`{ user, password }` for basic authentication."""
     oauth: OAuthTable | None = None
+    """Client credentials: `{ token_url, client_id, client_secret }`, and optionally `scope`, `audience` and `basic =
+    true` to send them in a header. A token without `expires_in` is kept for five minutes, or until a 401.
+    """
     sign_in: str | None = Field(None, min_length=1)
+    """A name for the account with which `remit sign-in` signs in to an MCP server. If places use different accounts
+    at one URL, write `${settings.account}` and sign in with `--place`.
+    """
     headers: dict[str, str] = Field(default_factory=dict)
+    """Sent with every request, for example `{ X-Api-Key = "${secrets.api_key}" }`."""
     query: dict[str, str] = Field(default_factory=dict)
+    """Secret parameters of an MCP server's URL, such as `{ api_key = "${secrets.api_key}" }`."""
     command: list[str] | None = Field(None, min_length=1)
+    """A list of words that starts an MCP server over stdio, in the folder of the intent's file."""
     env: dict[str, str] = Field(default_factory=dict)
+    """That server's variables. It inherits `PATH` and `HOME`, but no secrets. It gets `[network]`, including the
+    proxy's login, as `HTTPS_PROXY`, `SSL_CERT_FILE`, `NODE_EXTRA_CA_CERTS` and their equivalents, unless they are
+    set here.
+    """
     env_files: dict[str, str] = Field(default_factory=dict)
+    """Like `env`, which it overrides, but each variable holds the path of a private temporary file with that
+    content. The file is left behind if the worker is killed.
+    """
     label: str = Field("", max_length=500)
+    """For a wrapped server, text that follows the title of each call, to name its target."""
     search_path: list[str] = Field(default_factory=list)
+    """Folders that come first in the server's `PATH`, unless `env` sets it. An isolated service ignores them."""
     roots: list[str] = Field(default_factory=list)
+    """Folders that the server gets as MCP roots. The filesystem server uses them instead of its arguments."""
     hide_home: bool = False
+    """Keep the server out of the home. It needs Linux 5.19 with Landlock, and must run in another folder."""
     transit_s: Seconds = 60.0
+    """How long a request can be in transit or queued."""
     probe: ReadTable | None = None
+    """A read that succeeds while the system is up, such as `{ request = "GET /health" }`. After a lost write, steps
+    that have no lookup and are not idempotent wait for it. The default lists an MCP server's tools, or sends `GET
+    /.remit-probe` (`OPTIONS` if the step has no path) and fails on a 5xx other than 501. Declare one if the system
+    responds although its backend is down, or answers an unknown path with a 5xx.
+    """
 
     def templates(self) -> dict[str, Any]:
         keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env", "roots"}
@@ -160,20 +243,38 @@ class CallTable(DeclarationTable):
     """An HTTP request or a tool call."""
 
     system: str | None = None
+    """The system to call, if there are several."""
     request: str | None = None
+    """`METHOD /path`, below the system's `url`."""
     query: Values = Field(default_factory=dict)
+    """A table of query parameters, encoded like `form`."""
     headers: dict[str, str] = Field(default_factory=dict)
+    """A table of headers."""
     json_body: JsonValue = Field(None, alias="json")
+    """A JSON body."""
     form: Values | None = None
+    """A form body. Tables are encoded as `a[b]`, lists of tables as `a[0][b]`, and other lists repeat the name."""
     body: str | None = None
+    """A raw body of UTF-8 text, `text/plain` unless `headers` sets a type. Values are not escaped for XML or YAML."""
     body_base64: str | None = None
+    """A raw body of the bytes that this value holds, `application/octet-stream` unless `headers` sets a type."""
     multipart: Values | None = None
+    """The fields of a multipart body. A list repeats the part, and a table is sent as JSON."""
     files: Values | None = None
+    """Its files, each `{ filename, text }` or `{ filename, base64 }`, optionally with `content_type`."""
     tool: str | None = None
+    """The MCP tool to call, instead of `request`."""
     arguments: Annotated[Values | str, WrapValidator(_validate_tool_arguments)] = Field(default_factory=dict)
+    """A table of the tool's arguments, or `${args}` to pass all of the intent's."""
     schema_digest: str | None = Field(None, alias="schema")
+    """The digest of the tool's schemas that you have reviewed. The default is the first that Remit saw."""
     item: str = "body"
+    """An expression for the object in the response."""
     result: dict[str, str] = Field(default_factory=dict)
+    """What to store and return to the agent, such as `{ id = "item.number", url = "item.html_url" }`. A write's
+    default is `id = "item.id"`. If a step declares `id`, but neither a lookup nor `success`, a missing ID is an
+    unknown outcome.
+    """
 
     @property
     def is_remote(self) -> bool:
@@ -186,77 +287,135 @@ class CallTable(DeclarationTable):
 
 
 class ReadTable(CallTable):
+    """A call that changes nothing."""
+
     success: Rule | None = None
+    """The responses that are valid, as for a write."""
     absent: Rule | None = None
+    """The responses that mean "not found", which fails a check. The default is `[404, 410]`, and none for a list."""
 
 
 class LookupTable(ReadTable):
+    """A read that finds a write's effect. It reuses the step's `result`, and can override it."""
+
     items: str | None = None
+    """An expression for the list to search. Omit it if the response is one object."""
     match: str | None = None
+    """Whether `item` is the effect. Required, unless one object is `gone`. Two matches are reported as a duplicate."""
     exact: bool = True
+    """Set it to false if the lookup would still match after someone's later change. A write that it recovers then
+    succeeds, but cannot be undone.
+    """
     conflict: str | None = None
+    """A condition on the one object or a matching item. It opens a review instead of adopting the object."""
     pending: Condition | None = None
+    """A condition for a job that is still running, or false if starting the job is the effect."""
     failed: Condition | None = None
+    """A condition for a job that ended without effect. It is tested before `pending`, and counts as a rejection."""
     gone: bool = False
+    """The effect is that nothing matches, as after a deletion."""
     next_url: str | None = None
+    """An expression for the next page's URL. A `Link` header is followed without it. If that header's path is
+    outside the system's `url`, its query is applied to the declared path.
+    """
     cursor: str | None = None
+    """An expression for the next page's cursor, which the request uses as `${cursor}`."""
     more: str | None = None
+    """A condition, such as `body.has_more`, that ends the search when it is false."""
     first_page: int = Field(1, ge=0)
+    """The first value of `${page}`. A search by `${page}` or `${offset}` ends at an empty page."""
     pages_max: int = Field(100, ge=1, le=10_000)
+    """The greatest number of pages to read."""
 
 
 class CheckTable(ReadTable):
+    """An entry of `[[checks]]`. Its `request` or `tool` is optional."""
+
     name: str
+    """The error code if the check fails."""
     require: str
+    """A condition that is true or false."""
     message: str = ""
+    """Explains a failure to the agent and operators."""
     on_failure: Literal["fail", "review"] = "fail"
+    """`fail` ends the command if the check fails before the approval, and `review` opens a review."""
     until: str | None = None
+    """The last step before which the check is tested."""
 
 
 class CheaperReadTable(CallTable):
     """A read that is tried first. Unless its `value` is null or false, that stands for the object."""
 
     value: str
+    """An expression on the response."""
 
 
 class AffectedPathsTable(CallTable):
     """A read for the preview of a plan. `value` lists the paths that the write changes besides its own objects."""
 
     value: str
+    """An expression for the list of paths."""
 
 
 class WarningTable(CallTable):
     """A message for the approver. If the table makes a read, `when` can test its response."""
 
     when: str | None = None
+    """The condition under which the message is shown."""
     message: str = Field(min_length=1, max_length=1_000)
+    """A text of up to 1,000 characters."""
 
 
 class ChangesTable(DeclarationTable):
     """Says what a call does to which objects, where its reads do not show that. `names` is an expression."""
 
     kind: str = Field(pattern=r"^[A-Za-z][A-Za-z ]{0,39}$")
+    """What the objects are called, such as `entity`."""
     action: Literal["create", "change", "delete"]
+    """`create`, `change` or `delete`."""
     names: str
+    """The objects' names, which the approval signs. It may use `before`, which is null until Remit has read them."""
 
 
 class CurrentValueTable(CallTable):
     """Reads an object that the intent changes: for the approver's diff, for recovery and for an undo."""
 
     value: str | None = None
+    """An expression for the current value, such as `from_base64(body.content)`. The default is the response's text
+    if `proposed` is text, and otherwise its JSON.
+    """
     proposed: str | None = None
+    """An expression for the value after the write, which can use `before`. Omit it for a deletion. A `watch` entry
+    that proposes `before.NAME`, where the entry `NAME` proposes null, declares a move.
+    """
     partial: bool = False
+    """Compare only the top-level fields that `proposed` has, as for PATCH."""
     absent: Rule | None = None
+    """The responses that mean that the object does not exist. The default is `[404, 410]`, so a tool needs a
+    condition. Any other error makes the object unreadable.
+    """
     object: str | None = None
+    """A template that names the object, such as its path. Calls that share it get the right diffs in a plan, and may
+    follow each other when they were proposed together.
+    """
     guard: bool = True
+    """For `current`: if false, the write may follow a change of other lines than those in its diff, as a patch can."""
     title: str | None = None
+    """For `current`: a template that replaces the command's title once `before` is known."""
     unordered: bool = False
+    """The order of lists does not count in comparisons. An undo gets the original order."""
     save: bool = True
+    """If false, only a digest is kept, and stands for the value."""
     instead: CheaperReadTable | None = None
+    """A cheaper read that is made first."""
     inspector: Literal["filesystem"] | None = None
+    """`filesystem` learns a file's bytes, real name and links from the reference filesystem server."""
     probes: dict[str, CallTable] = Field(default_factory=dict)
+    """The calls that the inspector makes. The filesystem profile sets them."""
     dry_run: str | None = None
+    """For `current`: a condition on `args` under which the call changes nothing."""
     preview: bool = False
+    """For `watch`: read again at the call's turn in a plan, and ask again if the undo is no longer possible."""
 
     @property
     def proposes_from_state(self) -> bool:
@@ -264,11 +423,22 @@ class CurrentValueTable(CallTable):
 
 
 class WriteTable(CallTable, WriteDefaultsTable):
+    """A call that changes something: a step, a compensation or an entry of `undo`."""
+
     lookup: LookupTable | None = None
+    """A read that finds the effect."""
     idempotency_header: str | None = None
+    """Send `key` in this header, and resend after a lost response. Use it only if the API deduplicates. A 409 for a
+    resend means that the first request still runs, and uses no attempt.
+    """
     idempotent: bool | None = None
+    """Whether the request is safe to resend. The default is true only with `idempotency_header`."""
     attempts: int = Field(3, ge=1, le=1000)
+    """How often the write is tried. Outages do not use up attempts."""
     expected_version: str | None = None
+    """A template. It is sent as `If-Match`, unless the request uses `${expected_version}`. If a lookup of one object
+    finds another `result.version`, the step stops with a conflict.
+    """
 
     @property
     def is_idempotent(self) -> bool:
@@ -294,23 +464,40 @@ class WriteTable(CallTable, WriteDefaultsTable):
 
 
 class UndoTable(WriteTable):
-    """One entry of `undo`: a call, a `note` about what stays, or a reason to `refuse`."""
+    """One entry of `undo`: a call, a `note` about what stays, or a reason to `refuse`.
+
+    A call cannot have a `lookup`. It takes the step's time limits and, for a tool, its `rejected` rule.
+    """
 
     when: str | None = None
+    """A condition on `args` and `before`."""
     note: str = ""
+    """A sentence for the approver. An `undo` with only a note marks an effect that stays and is harmless."""
     refuse: str = ""
+    """The reason why such a command cannot be undone."""
     match: str | None = None
+    """For a call that another follows, a condition on `before` and `after` that shows that it took effect."""
 
 
 class StepTable(WriteTable):
+    """An entry of `[[steps]]`."""
+
     name: str
+    """A lower-case identifier, unique in the intent."""
     compensation: WriteTable | None = None
+    """The write that offsets the step if the command fails before its pivot."""
     when: str | None = None
+    """A condition on `args`. The step is skipped if it is false."""
     effect: Literal["compensable", "pivot", "retryable", "irreversible"] | None = None
+    """`compensable`, `pivot`, `retryable` or `irreversible`. It is inferred if omitted."""
     on_rejected: Literal["compensate", "review"] = "compensate"
+    """`compensate` fails the command after a rejection, and `review` opens a review, as always after the pivot."""
     on_exhausted: Literal["compensate", "review"] = "compensate"
+    """The same, for when the attempts are used up."""
     summary: str = ""
+    """What the step does, for the approver."""
     manual: str = ""
+    """What an operator should check if the outcome is unknown."""
 
 
 class ToolStepTable(StepTable):
@@ -330,29 +517,58 @@ class ToolStepTable(StepTable):
 
 
 class Declaration(DeclarationTable):
+    """The top level of a declared intent's file."""
+
     name: str
+    """A lower-case identifier. Agents get the tool `propose_NAME`."""
     summary: str
+    """What the intent does, for agents and approvers."""
     key: ArgumentNames = Field(min_length=1)
+    """The argument, or list of arguments, that identifies the business object. Proposals with the same key are one
+    command.
+    """
     target: ArgumentNames = Field(default_factory=list)
+    """The arguments that name the changed object, if `key` identifies only the request. A later command on the same
+    target replaces the earlier one, so the audit does not report it as drift.
+    """
     target_kind: str = ""
+    """Intents with the same value share their targets. The default is the intent's name."""
     erasable: bool = False
+    """Store the arguments, title and results so that `remit artifact erase` can erase them."""
     plain_key: bool = False
+    """Keep the key readable in the object ID of an erasable intent. Otherwise that ID is a hash."""
     title: str | None = None
+    """A template for the heading that the approver sees."""
     noun: str = ""
+    """What status messages call the object."""
     past: str = "completed"
+    """What status messages call success, such as "refunded"."""
     object_version: str | None = None
+    """An integer argument that versions the object. Without it, the tool has a `revision` argument."""
     arguments: Arguments
+    """The tool's arguments, by name."""
     settings: Values = Field(default_factory=dict)
+    """Defaults for the settings of each place."""
     systems: dict[str, SystemTable] = Field(min_length=1)
+    """The APIs and MCP servers that the intent calls, by name."""
     current: CurrentValueTable | None = None
+    """A read of the value that will be replaced. The approver sees a diff."""
     watch: dict[str, CurrentValueTable] = Field(default_factory=dict)
+    """Named reads that replace `current` where a write changes several objects or needs no diff."""
     undo: Annotated[list[UndoTable], BeforeValidator(lambda it: [it] if isinstance(it, dict) else it)] | None = None
+    """The calls that reverse a finished command. Every entry whose `when` holds is run, in order."""
     affects: AffectedPathsTable | None = None
+    """A read that lists other paths that the write changes, as a switch of branch does."""
     not_stored: str | None = None
+    """An expression on `args`, `before` and `after` that returns the approved values which the system did not store."""
     changes: ChangesTable | None = None
+    """Names the changes for the sum of a plan, which otherwise come from the diff. It needs `current` or `watch`."""
     warn: list[WarningTable] = Field(default_factory=list)
+    """A list of warnings. No rule approves a call that has one."""
     checks: list[CheckTable] = Field(default_factory=list)
+    """The preconditions."""
     steps: list[StepTable] = Field(min_length=1)
+    """The writes, in order."""
 
     @property
     def reads(self) -> dict[str, CurrentValueTable]:
