@@ -13,6 +13,9 @@ too.
     403 with an empty body      refused: the account has reached its check limit
     429                         refused, retried later
     anything else               Lost, which is harmless because the upsert can be repeated
+
+If the account is full before the shared check exists, one article's check takes over its job until a slot is free. A
+paused check is not pinged.
 """
 
 from __future__ import annotations

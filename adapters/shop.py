@@ -1,4 +1,4 @@
-"""The client for a shop that implements the HTTP contract in docs/reference/orders.md.
+"""The client for a shop that implements the HTTP contract in docs/reference/bundled-intents.md.
 
 Only a documented response proves anything. For example, a proxy's 404 page does not mean that a record is absent.
 """

@@ -251,7 +251,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "law.address": Behaviour(
             sentence="An article that waits for an address which another one has says so, and goes on after it.",
-            source="docs/guides/publishing.md",
+            source="docs/guides/wordpress.md",
         ),
         "law.answers": Behaviour(
             sentence="A question that comes back after it was answered says so, and some answer ends it.",
@@ -263,7 +263,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "schedule.spaced": Behaviour(
             sentence="A backlog of scheduled publications is let go one by one, by however many workers.",
-            source="docs/guides/publishing.md#scheduling",
+            source="docs/guides/wordpress.md#schedule-an-article",
         ),
         "window.waits": Behaviour(
             sentence="What is approved in a freeze window goes live once at its end, and says until when it waits.",
@@ -315,7 +315,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "version.supersedes": Behaviour(
             sentence="A later version takes the place of an earlier one before any of its fences, and waits after it.",
-            source="docs/guides/publishing.md",
+            source="docs/guides/wordpress.md",
         ),
         "cache.accepted-is-not-removed": Behaviour(
             sentence="A purge that was accepted and removed nothing is seen in what readers are served.",
@@ -355,11 +355,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "article.content": Behaviour(
             sentence="The state of an article is told alike by its list and by every command about it.",
-            source="docs/guides/publishing.md",
+            source="docs/guides/wordpress.md",
         ),
         "article.duties": Behaviour(
             sentence="An ending names what is left to people, and to whom.",
-            source="docs/guides/publishing.md",
+            source="docs/guides/wordpress.md",
         ),
         "inbox.once": Behaviour(
             sentence="A fact from outside is kept once; against an ending it asks a person and changes nothing.",
@@ -371,11 +371,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "withdraw.whole": Behaviour(
             sentence="A withdrawal takes the post down, marks the row, writes the incident and corrects, each once.",
-            source="docs/guides/publishing.md#unpublish-an-article",
+            source="docs/guides/wordpress.md#unpublish-an-article",
         ),
         "withdraw.republish": Behaviour(
             sentence="What was withdrawn is published again by a later version over the same post.",
-            source="docs/guides/publishing.md#unpublish-an-article",
+            source="docs/guides/wordpress.md#unpublish-an-article",
         ),
         "withdraw.no-lost-update": Behaviour(
             sentence="A person's edit stops a withdrawal and is kept when it is taken down on their word.",
@@ -383,7 +383,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "real.wordpress": Behaviour(
             sentence="On a real WordPress two versions stand as approved, and a person's edit stops the third.",
-            source="docs/reference/wordpress.md",
+            source="docs/guides/wordpress.md",
         ),
         "approve.next": Behaviour(
             sentence="Whoever has read what is to be approved is told the exact commands that say yes and no to it.",
@@ -403,11 +403,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "real.plugin": Behaviour(
             sentence="With the shipped plugin a real WordPress refuses a second post and a write over a person's edit.",
-            source="docs/reference/wordpress.md",
+            source="docs/guides/wordpress.md",
         ),
         "publish.image": Behaviour(
             sentence="An image that a person stored is published with its article, and an unwound one leaves no file.",
-            source="docs/guides/publishing.md",
+            source="docs/guides/wordpress.md",
         ),
         "mend.whole": Behaviour(
             sentence="What a site left unfinished is finished on that object with the same bytes, once it is quiet.",
@@ -423,7 +423,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "content.bounded": Behaviour(
             sentence="No text that an agent proposes keeps a gateway, a worker or an approver's screen busy for long.",
-            source="docs/reference/content.md; threat.30; threat.51",
+            source="docs/guides/wordpress.md#write-the-content; threat.30; threat.51",
         ),
         "tools.pinned": Behaviour(
             sentence="The list of tools is the published one, for everybody and in both eras.",

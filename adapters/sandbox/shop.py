@@ -1,4 +1,4 @@
-"""Serves a `MemoryShop` over the HTTP contract in docs/reference/orders.md: `FakeServer(shop_service(shop))`."""
+"""Serves a `MemoryShop` over the contract in docs/reference/bundled-intents.md: `FakeServer(shop_service(shop))`."""
 
 from __future__ import annotations
 

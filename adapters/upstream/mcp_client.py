@@ -1,6 +1,9 @@
 """A worker's connection to another MCP server, over stdio, streamable HTTP or the older HTTP+SSE transport.
 
 Tool calls go through the SDK's low-level session, which never repeats one. No session is closed while a call uses it.
+
+After an error, later calls to a hosted server get a new session, and a stdio server is restarted once it has no call in
+progress. If a hosted server has forgotten its session, a read is repeated once in a new one, but never a write.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 WordPress filters the stored texts of an object again on every update, also those that the request leaves out. The REST
 API has no dry run, so these rules list what WordPress keeps by default. Anything else is reported, although a plugin
 may allow it.
+
+An edit that replaces markup which the account cannot write back cannot be undone, and so cannot be one of several
+edits. If the site drops markup that an edit adds, a part's edit is refused, while a post's approval lists the loss.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Decide which places of a post a replacement means, and what to store at each."""
+"""Decide which places of a post a replacement means, and what to store at each.
+
+Text in a block's settings is replaced together with the block's HTML. Text in `alt`, `title`, `aria-label` or
+`placeholder` is replaced with `all`, or if it is nowhere else. URLs, shortcodes, styles, scripts and design settings
+are left, and so is a match inside a longer word unless there is no other. Without `all`, a copy in exactly the given
+spelling is preferred. Each copy of a telephone number keeps its own separators.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The bundled `propose_order`. docs/reference/orders.md has the contract for a shop."""
+"""The bundled `propose_order`. docs/reference/bundled-intents.md has the contract for a shop."""
 
 from execution._orders import Item, Order, Record, Settings, Shop, build
 

@@ -2,6 +2,8 @@
 
 Every scenario is a new command on the real engine with a temporary journal. The test plays an operator who knows the
 truth, so a correct intent ends each scenario as it ends its baseline: the run without a fault, or the plain rollback.
+
+To reach a compensation, the test rejects the pivot. Timers are skipped, but a lookup gets its `lag_s` in real time.
 """
 
 from __future__ import annotations

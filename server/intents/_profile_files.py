@@ -1,4 +1,4 @@
-"""Reads the profiles that ship with Remit and those in a home. docs/reference/wrapping.md explains the keys."""
+"""Reads the profiles that ship with Remit and those in a home. docs/reference/intent-files.md explains the keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Suggests how to offer a tool, from its name, description and schema. The operator confirms each suggestion."""
+"""Suggests how to offer a tool, from its name, description and schema. The operator confirms each suggestion.
+
+A read loses an optional argument that names an output file. Searches, listings, SQL, URL fetches and browser actions
+that need approval get `run_each_time`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads and validates the file of a wrapped server. docs/reference/wrapping.md explains its keys.
+"""Reads and validates the file of a wrapped server. docs/reference/intent-files.md explains its keys.
 
 A tool's table mixes the keys of a declaration with those of its first step. Each tool is versioned separately, by the
 text of a file that holds only this tool, so that an edit does not outdate the approval rules of the others.

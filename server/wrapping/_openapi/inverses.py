@@ -1,4 +1,8 @@
-"""Guesses from an API's description how to undo an operation. A guess is used only if the operator confirms it."""
+"""Guesses from an API's description how to undo an operation. A guess is used only if the operator confirms it.
+
+A POST that answers both 200 and 201 may return an existing item, so it gets no guess. A Git branch is deleted by its
+name, unless it has a new commit.
+"""
 
 from __future__ import annotations
 

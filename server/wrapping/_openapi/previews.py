@@ -1,4 +1,8 @@
-"""Builds the `current` read for a deletion, a file in Base64 or a replaced list, from the GET on the same path."""
+"""Builds the `current` read for a deletion, a file in Base64 or a replaced list, from the GET on the same path.
+
+A file is compared with the branch that the call names, and a list only with the GET's first page. No read is added if
+it may return credentials, or if the DELETE may remove only some of what the GET lists.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,10 @@
 
 The changes are recorded as the `revision` of a new approval request, and `article_of` applies them to the frozen
 article. The approver therefore sees and signs the editor's version, and an approval given before the change is void.
+
+If the editor publishes the draft of a new article, the approval gives the post the proposed slug. A review opens if
+they delete or schedule the draft, make it private, or publish the preview of an update. The Git archive keeps the text
+as the agent proposed it.
 """
 
 from __future__ import annotations

@@ -13,9 +13,8 @@ from server.intents.declared.loader import parse_declared_intent
 from tests.server.intents.declared.test_http_steps import POST, harness, one_step
 
 ROOT = Path(__file__).parents[4]
-RECIPES = dict(
-    re.findall(r'```toml title="(.*?)"\n(.*?)```', (ROOT / "docs/guides/api-recipes.md").read_text(), re.DOTALL)
-)
+GUIDES = "".join((ROOT / "docs/guides" / page).read_text() for page in ("openapi.md", "intents.md"))
+RECIPES = dict(re.findall(r'```toml title="(.*?)"\n(.*?)```', GUIDES, re.DOTALL))
 REFUND = (ROOT / "examples/stripe/refund.toml").read_text()
 REFUND_WITHOUT_LOOKUP = REFUND.partition("[steps.lookup]")[0]
 PROBES = {"POST /auth.test": (200, {"ok": True}), "GET /rate_limit": (200, {"rate": {"remaining": 4999}})}

@@ -18,7 +18,7 @@ from server.intents.declared.loader import load_declared_intent, parse_declared_
 from server.intents.declared.runtime import IntentRuntime
 from tests.adapters.raw_server import self_signed
 
-DOCS = (Path(__file__).parents[4] / "docs/guides/declared-intents.md").read_text()
+DOCS = (Path(__file__).parents[4] / "docs/guides/intents.md").read_text()
 BRANCH, REFUND = re.findall(r'```toml title="(?:branch|refund).toml"\n(.*?)```', DOCS, re.DOTALL)
 POST = 'request = "POST /things"\n'
 POST_KEY = POST + 'json = { ref = "${key}" }\n'
