@@ -1,4 +1,4 @@
-# Remit on PostgreSQL with two gateways and two workers. The setup steps are in docs/reference/several-machines.md.
+# Remit on PostgreSQL with two gateways and two workers. The setup steps are in docs/guides/several-machines.md.
 name: remit
 
 x-confined: &confined

@@ -107,23 +107,23 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "token.watch": Behaviour(
             sentence="A watched token is renewed in its file until its decision is spent or closed.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "policy.changed": Behaviour(
             sentence="A change of what judged a command holds it until an operator speaks; any other edit does not.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.closed": Behaviour(
             sentence="Under a decision that was closed nothing is accepted any more, though its tokens are out.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.signed": Behaviour(
             sentence="Who opens a decision signs all that it says, and one that says something else is named.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.believed": Behaviour(
             sentence="No token is issued for more than an operator signed who may open decisions now.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "approval.one-open": Behaviour(
             sentence="One gate asks one question at a time, whoever asks at the same moment.",
@@ -139,11 +139,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "operator.roles": Behaviour(
             sentence="Who lacks the role for a verb changes nothing with it.",
-            source="docs/reference/access.md#roles",
+            source="docs/guides/team.md#roles",
         ),
         "keys.overlap": Behaviour(
             sentence="A rotated key's tokens are accepted until they have expired, and its private half goes then.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "interruption.right-outcome": Behaviour(
             sentence="What comes right before a fence leaves it held, undone, finished or asked about, as it should.",
@@ -167,7 +167,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "authority.anew": Behaviour(
             sentence="Where a grant permits nothing any more, an operator's signature lets one step through, once.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "approval.withdrawn": Behaviour(
             sentence="A yes that is taken back is asked for anew; after its effect was begun a person is asked.",
@@ -239,11 +239,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "law.incarnation": Behaviour(
             sentence="A copied or restored journal asks people and sends nothing.",
-            source="docs/reference/restores.md",
+            source="docs/guides/backup-and-upgrade.md#restore",
         ),
         "law.overtaken": Behaviour(
             sentence="Nobody is asked about what a restored journal finds published, and no approval is claimed.",
-            source="docs/reference/restores.md",
+            source="docs/guides/backup-and-upgrade.md#restore",
         ),
         "law.rulings": Behaviour(
             sentence="A verdict that reality contradicts is refused.",
@@ -295,7 +295,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "policy.risk": Behaviour(
             sentence="No decision and no token is laxer than the risk class that the configuration names.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "archive.once": Behaviour(
             sentence="A version is kept on one branch, however many ask for it at once.",
@@ -335,7 +335,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "webhook.at-most-once": Behaviour(
             sentence="A webhook is sent at most once; in doubt a person is told the webhook-id to look for.",
-            source="docs/reference/notifications.md",
+            source="docs/guides/alerts.md",
         ),
         "webhook.signed": Behaviour(
             sentence="A webhook carries a signature that other implementations of the specification accept.",
@@ -343,7 +343,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "webhook.private-addresses": Behaviour(
             sentence="No private address gets a byte of a webhook unless the configuration says so.",
-            source="docs/reference/notifications.md; threat.21",
+            source="docs/guides/alerts.md; threat.21",
         ),
         "links.gone": Behaviour(
             sentence="A link that provably leads nowhere is shown to a person; one that cannot be judged is not.",
@@ -431,19 +431,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "agent.flood": Behaviour(
             sentence="A flood of proposals leaves as many questions for people as its token allows.",
-            source="docs/reference/access.md#decisions-and-tokens; threat.2",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.2",
         ),
         "agent.at-once": Behaviour(
             sentence="However many calls one agent makes at once, others are answered.",
-            source="docs/reference/access.md#decisions-and-tokens; threat.2; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.2; threat.51",
         ),
         "quota.open": Behaviour(
             sentence="All agents together have no more commands open than their tenant may, whatever their tokens say.",
-            source="docs/reference/access.md#decisions-and-tokens; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.51",
         ),
         "quota.day": Behaviour(
             sentence="What proposals bring in a day ends at the tenant's quota; the next day it begins anew.",
-            source="docs/reference/access.md#decisions-and-tokens; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.51",
         ),
         "questions.grouped": Behaviour(
             sentence="Questions that are alike are one line of what waits for people, and hide nothing else.",
@@ -491,7 +491,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.published": Behaviour(
             sentence="A program that knows the gateway's address and holds a registered key gets a token and proposes.",
-            source="docs/reference/access.md#the-token-endpoint; RFC 9728, RFC 8414, RFC 7523, RFC 9396",
+            source="docs/guides/access.md#the-token-endpoint; RFC 9728, RFC 8414, RFC 7523, RFC 9396",
         ),
         "unattended.hostile": Behaviour(
             sentence="A hostile request for a token gets a stable code, and nothing is issued.",
@@ -499,7 +499,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.unread": Behaviour(
             sentence="Who proves nothing has no configuration and no key read; a changed one counts at once.",
-            source="docs/reference/access.md#the-token-endpoint; threat.51",
+            source="docs/guides/access.md#the-token-endpoint; threat.51",
         ),
         "unattended.once": Behaviour(
             sentence="A client's assertion works once, however many present it and after a restart.",
@@ -507,7 +507,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.decision": Behaviour(
             sentence="A closed decision and a revoked client get no token.",
-            source="docs/reference/access.md#the-token-endpoint",
+            source="docs/guides/access.md#the-token-endpoint",
         ),
         "token.hostile": Behaviour(
             sentence="A hostile token is refused with its code and without echo.",
@@ -515,7 +515,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "token.uses": Behaviour(
             sentence="A token for one use is accepted once, by however many processes.",
-            source="docs/reference/access.md#decisions-and-tokens",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "wire.clean": Behaviour(
             sentence="Nothing but the protocol reaches stdout.",
@@ -523,7 +523,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "http.saga": Behaviour(
             sentence="Over HTTP an approved proposal is published once, in both protocol eras.",
-            source="docs/reference/remote-access.md",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server",
         ),
         "http.another-token": Behaviour(
             sentence="A revoked token is 401 and one that never allows the tool 403, so that hosts fetch another one.",
@@ -535,27 +535,27 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "http.acknowledged": Behaviour(
             sentence="A proposal over HTTP is acknowledged within two seconds while every backend hangs.",
-            source="docs/reference/remote-access.md; incident.27",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server; incident.27",
         ),
         "http.hostile": Behaviour(
             sentence="A hostile HTTP request is refused with its code; none ends in a 500 or hangs.",
-            source="docs/reference/remote-access.md",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.saga": Behaviour(
             sentence="Through `remit connect` an approved proposal is published once.",
-            source="docs/reference/remote-access.md",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.unknown": Behaviour(
             sentence="A proposal whose answer was lost on the way is told as not known, and is sent once.",
-            source="docs/reference/remote-access.md",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.token-file": Behaviour(
             sentence="Whatever is wrong with a token file is the answer of the call; the process goes on.",
-            source="docs/reference/remote-access.md",
+            source="docs/guides/access.md#allow-remote-access-without-a-shared-server",
         ),
         "hosts.configured": Behaviour(
             sentence="The configuration printed for each host parses, and its command starts and serves.",
-            source="docs/reference/clients.md",
+            source="docs/guides/clients.md",
         ),
         "metrics.true": Behaviour(
             sentence="What Prometheus is told agrees with what happened, and names nobody.",
@@ -567,11 +567,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "mcp.older-clients": Behaviour(
             sentence="Older MCP clients publish once over stdio and HTTP.",
-            source="docs/reference/clients.md",
+            source="docs/guides/clients.md",
         ),
         "mcp.inspector": Behaviour(
             sentence="The Inspector lists and calls the tools.",
-            source="docs/reference/clients.md",
+            source="docs/guides/clients.md",
         ),
         "trace.linked": Behaviour(
             sentence="The trace of a proposal is kept and shown with it, and later work is linked to it.",

@@ -1,4 +1,4 @@
-# A team's Remit in one container, for a TLS proxy on the same host. The steps are in docs/guides/deployment.md.
+# A team's Remit in one container, for a TLS proxy on the same host. The steps are in docs/guides/several-machines.md.
 name: remit-team
 
 services:

@@ -1,7 +1,6 @@
 """The MCP SDK's OAuth client signs in through the documented nginx configuration and a real browser."""
 
 import asyncio
-import re
 import shutil
 import ssl
 import tomllib
@@ -19,10 +18,9 @@ from tests.adapters.raw_server import self_signed
 from tests.browser import browser, missing_browser
 from tests.conftest import unavailable
 from tests.e2e.http_world import listening
-from tests.e2e.test_tls_front import running_nginx
+from tests.e2e.test_tls_front import running_nginx, shown
 from tests.e2e.world import Agent
 from tests.ports import free_port
-from tests.repo.tree import text
 from tests.services import SYSTEM_PATH
 from tests.stage.starter import launching
 
@@ -56,14 +54,14 @@ def deployed(home, tmp_path):
     if nginx is None or missing_browser():
         unavailable("nginx or Chromium is not installed; run `make services` once (root)")
     _, certificate = self_signed(tmp_path)
-    blocks = dict(re.findall(r"^```(\w+)\n(.*?)^```", text("docs/reference/shared-server.md"), re.M | re.S))
     port, file = free_port(), home.path / "remit.toml"
     origin = f"https://localhost:{port}"
     settings = tomllib.loads(file.read_text()) | {"console": {"port": 0}, "token_endpoint": {"port": 0}}
-    for name, keys in tomllib.loads(blocks["toml"].replace("https://remit.example.org", origin)).items():
+    for name, keys in tomllib.loads(shown("toml", "[connectors]").replace("https://remit.example.org", origin)).items():
         settings.setdefault(name, {}).update(keys)
+    settings["gateway"] |= {"issuer": origin, "audience": f"{origin}/mcp"}
     file.write_text(tomlkit.dumps(settings))
-    server = blocks["nginx"]
+    server = shown("nginx", "server").removesuffix("}\n") + shown("nginx", "location") + "}\n"
     with ExitStack() as stack:
         for default, command in {8765: "serve --http --no-worker --port 0", 8766: "issuer", 8767: "console"}.items():
             process = stack.enter_context(listening([*launching(), *command.split(), "--home", str(home.path)]))

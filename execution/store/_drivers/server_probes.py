@@ -2,6 +2,14 @@
 
 A service can revoke the privilege, remove the function or make it raise an error, so each probe runs in a savepoint.
 Constant results are remembered until the server restarts, and so are refusals, which would fill the server's log.
+
+What each refusal hides:
+
+* `TIMELINE`: point-in-time recovery.
+* `WAS_STANDBY`: point-in-time recovery of a server with a synchronous standby. Without `TIMELINE` too, every recovery
+  or promotion looks like a restart.
+* `STANDBYS`: whether the promoted standby was a synchronous one.
+* `CLUSTER_ID`: a dump loaded into another cluster that gives it the same object and transaction IDs.
 """
 
 from __future__ import annotations

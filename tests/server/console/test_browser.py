@@ -93,7 +93,7 @@ async def local_url(world, office, window):
 def documented_proxy(folder, listener, ports, page="several-machines"):
     haproxy = shutil.which("haproxy", path=SYSTEM_PATH) or unavailable("haproxy is not installed; run `make services`")
     self_signed(folder)
-    config = re.search(r"```haproxy\n(.*?)```", text(f"docs/reference/{page}.md"), re.DOTALL)[1]
+    config = re.search(r"```haproxy\n(.*?)```", text(f"docs/guides/{page}.md"), re.DOTALL)[1]
     config = config.replace(":443", f"fd@{listener.fileno()}").replace("/etc/ssl/console.pem", f"{folder}/server.pem")
     config = re.sub(r"(server \w+) \S+:8767", lambda found: f"{found[1]} 127.0.0.1:{ports.pop(0)}", config)
     (folder / "haproxy.cfg").write_text(f"global\n    maxconn 100\n{config}")
