@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.http_world import as_configured
+from tests.e2e.transcripts import TRANSCRIPTS
 from tests.e2e.world import COMMAND_MAX_S, Home, environment
 from tests.pictures import png
 from tests.repo.test_commands import blocks
@@ -21,7 +22,8 @@ from tests.services import wait_until
 
 
 def commands() -> list[str]:
-    pages = sorted(documents(), key=lambda name: name != "docs/tutorials/getting-started.md")
+    pages = [page for page in documents() if page not in TRANSCRIPTS]  # test_transcripts.py runs those
+    pages = sorted(pages, key=lambda name: name != "docs/tutorials/getting-started.md")
     shown = [block for document in pages for language, block in blocks(document) if language == "console"]
     return [line.split("#")[0].strip() for block in shown for line in block.splitlines()]
 

@@ -22,7 +22,8 @@ from tests.repo.tree import ROOT, text
 from tests.services import wait_until
 from tests.testbeds.third_party.servers import installed
 
-PAGES = ("connector.md", "getting-started.md", "python-intents.md", "wrapping.md")
+PAGES = ("connector.md", "database.md", "getting-started.md", "python-intents.md", "wrapping.md")
+"""`test_transcripts.py` follows database.md."""
 LOGIN_LINK = "/login#"
 WAIT_S = 120
 

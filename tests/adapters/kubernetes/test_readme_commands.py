@@ -6,16 +6,16 @@ Only the examples' hosts are replaced, and `npx`. The demos and `remit init` are
 import contextlib
 import json
 import os
-import re
 import sqlite3
+from typing import get_args, get_type_hints
 
+from server.cli._setup.demo import demo
 from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import mysql_servers
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
 from tests.e2e.terminal import Terminal
 from tests.e2e.test_tutorials import LOGIN_LINK, claude_desktop, printed
 from tests.repo.test_commands import blocks
-from tests.repo.tree import text
 from tests.testbeds.third_party.servers import installed
 
 __all__ = ["mysql_servers"]
@@ -29,9 +29,9 @@ CRM = {
 
 
 async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
-    (wrap_postgresql, up), demos = (block.splitlines() for _, block in blocks("README.md"))
-    wrap_mysql, *wraps, init = re.findall(r"(?m)^\|[^|]*\| `(remit [^`]+)` \|", text("README.md"))
-    assert [line.split()[:3] for line in demos] == [["remit", "demo", "database"], ["remit", "demo", "plan"]]
+    shown = (block.splitlines() for language, block in blocks("README.md") if language == "sh")
+    (wrap_postgresql, up), demos, (wrap_mysql, *wraps, init) = shown
+    assert tuple(line.split()[2] for line in demos) == get_args(get_type_hints(demo)["name"])
     assert init == printed("getting-started.md")[0][0]
 
     cluster.admin.post("/api/v1/namespaces", json={"metadata": {"name": "shop"}})
