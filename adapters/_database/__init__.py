@@ -6,14 +6,20 @@ differs, which shared code reaches through `parts`.
 
 from __future__ import annotations
 
+from adapters._database.batches.tool import SQL_TOOL
 from adapters._database.connection.client import Database
 from adapters._database.reads.query import SQL_READ
 from adapters._database.reads.schema import SCHEMA_READ
 from adapters._database.settings import Settings
 from adapters._database.setup.doctor import check
 from adapters._database.setup.privacy_check import sample_warnings
-from adapters._database.write.tool import SQL_WRITE
-from remit import Connector
+from adapters._database.setup.replica import replica_warnings
+from remit import Connector, Rejected
+
+
+async def _diagnose(client: Database) -> list[Rejected]:
+    return await replica_warnings(client) + await sample_warnings(client)
+
 
 connector = Connector(
     settings=Settings,
@@ -21,11 +27,11 @@ connector = Connector(
     tools=[
         SCHEMA_READ,
         SQL_READ,
-        SQL_WRITE,
+        SQL_TOOL,
     ],
     target=Settings.describe,
     check=check,
     is_read_only=lambda settings: settings.read_only,
-    diagnose=sample_warnings,
+    diagnose=_diagnose,
     instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

@@ -12,6 +12,8 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from adapters._database.connection.client import Database
+from adapters._database.privacy.known_secrets import KnownSecrets
+from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.reads.denials import can_test_for_null, selects_all_columns
 from adapters._database.reads.reader import Reader
 from adapters._database.reads.results import Result
@@ -49,7 +51,7 @@ class _Test(NamedTuple):
     template: str = "{}"
 
 
-async def read_with_null_tests(reader: Reader, sql: str) -> Result | None:
+async def read_with_null_tests(reader: Reader, sql: str, known: KnownSecrets) -> Result | None:
     """Run a query that uses left-out columns only in tests for NULL. Return None for any other query."""
     database = reader.database
     if not (database.settings.leave_out and _MENTIONS_TEST.search(sql)) or _AMBIGUOUS_SYNTAX.search(sql):
@@ -65,6 +67,8 @@ async def read_with_null_tests(reader: Reader, sql: str) -> Result | None:
         if _may_use_hidden(tokenize(without_tests, text.kind), tables):
             return None
         async with database.reading() as session:
+            if database.replica:  # the writer uses the primary, which may have newer secrets
+                await finder_of(database).learn(session, sql, known)
             await reader.query(session, without_tests, reader.parse_explain(f"EXPLAIN {without_tests}"))
     except Rejected:
         return None

@@ -17,6 +17,7 @@ from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.null_tests import read_with_null_tests
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
+from adapters._database.reads.replica import query_reader, with_lag_note
 from adapters._database.reads.results import Result, with_notes
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.settings import Settings
@@ -48,7 +49,8 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
     explain = reader.parse_explain(sql)
     try:
         if shown_name(sql) is not None:
-            return await reader.show(sql)
+            async with query_reader(reader) as chosen:
+                return with_lag_note(await chosen.show(sql), reader)
         if explain and explain.is_write:
             return await reader.explain_write(explain)
         known = KnownSecrets(finder_of(database).known)
@@ -67,15 +69,15 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
 
 async def _result(reader: Reader, sql: str, explain: Explain | None, known: KnownSecrets) -> Result:
     """Run a query as the reader. If it is denied, it may only be asking whether a left-out column is NULL."""
-    async with reader.database.reading() as session:
+    async with query_reader(reader) as chosen, chosen.database.reading() as session:
         await finder_of(reader.database).learn(session, sql, known)
         try:
-            return await _read(reader, session, explain.statement if explain else sql, explain)
+            return with_lag_note(await _read(chosen, session, explain.statement if explain else sql, explain), reader)
         except Rejected as error:
             if explain or not _may_use_left_out(error):
                 raise
             denial = error
-    if result := await read_with_null_tests(reader, sql):
+    if result := await read_with_null_tests(reader, sql, known):
         return result
     raise denial
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import getpass
 import re
 import shlex
 import sys
 import textwrap
-from collections.abc import Sequence
-from contextlib import nullcontext, redirect_stdout, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext, redirect_stdout, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -16,6 +17,7 @@ from typing import Final
 from adapters._database.settings import Settings
 from adapters._database.setup import preparation
 from adapters._database.setup.plan import Plan, Request, Setup, SetupError
+from adapters._database.setup.replica import verify_replica, with_replica
 from adapters._database.setup.url import parse_target
 from execution.api.model import Secret
 from server.authoring.workspace import usage_error
@@ -36,7 +38,7 @@ _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
     *("leave_out", "include", "only", "mask", "mask_credentials", "settings_tables"),
     *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
-    *("reasons", "schema_outline", "read_only"),
+    *("reasons", "schema_outline", "read_only", "read_url"),
 )
 _ROW_CHOICES: Final = """
 Run it?
@@ -64,17 +66,30 @@ class DatabaseOptions:
     policy_settings: Sequence[str] = ()
     subscribers_have: str | None = None
     read_only: bool = False
+    read_url: str | None = field(default=None, repr=False)
+    no_read_url: bool = False
+
+    @property
+    def changes_only_replica(self) -> bool:
+        """Whether nothing but the replica is to change, which needs no owner."""
+        given = {name for name, value in vars(self).items() if value}
+        return given in ({"read_url"}, {"no_read_url"}) and self.all_rows is None
 
 
 def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
     """Prepare the database and save its settings. A first run that fails leaves nothing in the database."""
     saved = _saved(name, home)
+    if options.read_url is not None and options.no_read_url:
+        raise usage_error("--read-url and --no-read-url contradict each other.", "Remove one of them.")
+    if saved and options.changes_only_replica:
+        _change_replica(name, saved, options, home, output)
+        return
     if options.target is None and not (saved and saved.path):
         url = shlex.quote(saved.url.replace("://", "://OWNER@", 1)) if saved else "URL"
         fix = with_home(f"Run `remit wrap {name} --database {url}`.", home)
         raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
     is_read_only = _is_read_only(name, options, saved)
-    try:
+    with _explaining_failure():
         target = parse_target(saved.path if saved and options.target is None else options.target or "")
         request = Request(
             saved=saved,
@@ -94,11 +109,18 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             are_subscribers_ready=options.subscribers_have is not None,
         )
         with preparation.planned(target, request) as first_plan:
-            plan, request = _with_subscribers_ready(first_plan, request, may_ask=not (yes or options.print_sql))
+            plan = _with_replica(first_plan, saved, options)
+            plan, request = _with_subscribers_ready(plan, request, may_ask=not (yes or options.print_sql))
             if options.print_sql:
                 _print_sql(name, plan, saved, home, output)
             else:
                 _run(name, _confirmed(plan, request, yes=yes), saved, home, output, yes=yes)
+
+
+@contextmanager
+def _explaining_failure() -> Iterator[None]:
+    try:
+        yield
     except SetupError as error:
         exit_code = ExitCode.USAGE if error.code in ("usage", "invalid_url") else ExitCode.FAILED
         raise CommandFailed(error.code, error.message, error.fix, exit_code) from None
@@ -113,6 +135,43 @@ def removal_sql(config: Config, name: str) -> list[str]:
                 lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
             lines += [f"  {statement};" for statement in removal]
     return lines
+
+
+def _change_replica(name: str, saved: Settings, options: DatabaseOptions, home: Path | None, output: Output) -> None:
+    with _explaining_failure():
+        settings, notes = _choose_replica(saved, saved, options)
+    changed = {"read_url": settings.read_url or None}
+    save_connector(name, CONNECTOR, changed, {}, home=home, output=output, yes=True, notes=notes)
+
+
+def _with_replica(plan: Plan, saved: Settings | None, options: DatabaseOptions) -> Plan:
+    settings, notes = _choose_replica(plan.settings, saved, options)
+    return replace(
+        plan,
+        settings=settings,
+        notes=[*plan.notes, *notes],
+        revised=lambda request: _with_replica(plan.revised(request), saved, options),
+    )
+
+
+def _choose_replica(settings: Settings, saved: Settings | None, options: DatabaseOptions) -> tuple[Settings, list[str]]:
+    """Return the settings and notes. Only a first run can be taken back, so a later one checks the replica first."""
+    if options.no_read_url:
+        return settings.model_copy(update={"read_url": ""}), ["Agents' queries go to the primary."]
+    warnings = []
+    if options.read_url is not None:
+        settings = with_replica(settings, options.read_url)
+        if saved:
+            warnings = asyncio.run(verify_replica(_before_setup(settings, saved), has_new_logins=False))
+    if not settings.read_url:
+        return settings, []
+    note = f"Agents' queries go to the replica, the {settings.for_replica().describe()}, as {settings.reader}."
+    return settings, [f"{note} Previews and writes use the primary.", *warnings]
+
+
+def _before_setup(planned: Settings, saved: Settings) -> Settings:
+    """Return the new addresses with the logins and rights that exist now."""
+    return saved.model_copy(update={"url": planned.url, "read_url": planned.read_url})
 
 
 def _is_read_only(name: str, options: DatabaseOptions, saved: Settings | None) -> bool:
@@ -197,6 +256,12 @@ def _without_passwords(statements: Sequence[str]) -> list[str]:
 def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
     try:
         plan.run()
+        if saved is None and plan.settings.read_url:
+            say("Checking that the replica has copied this.")
+            warnings = asyncio.run(verify_replica(plan.settings, has_new_logins=True))
+            for warning in warnings:
+                say(warning)
+            plan = replace(plan, notes=[*plan.notes, *warnings])
         _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
     except BaseException:
         if saved is None and not saved_settings(name, CONNECTOR, home):

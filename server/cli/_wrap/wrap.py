@@ -46,6 +46,8 @@ _CONNECTOR_OPTIONS: Final = {
         "setting",
         "subscribers_have",
         "read_only",
+        "read_url",
+        "no_read_url",
     ),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }
@@ -128,6 +130,12 @@ _SubscribersHaveOption = Annotated[
 ]
 _ReadOnlyOption = Annotated[
     bool, typer.Option("--read-only", help="With --database: offer only reads, and create no writer. Takes a replica.")
+]
+_ReadUrlOption = Annotated[
+    str | None, typer.Option(metavar="URL", help="With --database: a replica for agents' queries. It needs no login.")
+]
+_NoReadUrlOption = Annotated[
+    bool, typer.Option("--no-read-url", help="With --database: send agents' queries to the primary again.")
 ]
 _KubernetesOption = Annotated[
     bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
@@ -226,6 +234,8 @@ def wrap(
     subscribers_have: _SubscribersHaveOption = None,
     operator: FirstOperatorOption = None,
     read_only: _ReadOnlyOption = False,
+    read_url: _ReadUrlOption = None,
+    no_read_url: _NoReadUrlOption = False,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -308,6 +318,8 @@ def _wrap_database(given: SimpleNamespace) -> None:
         policy_settings=given.setting or (),
         subscribers_have=given.subscribers_have,
         read_only=given.read_only,
+        read_url=given.read_url,
+        no_read_url=given.no_read_url,
     )
     name = _connector_name(given, "database")
     wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)

@@ -62,7 +62,7 @@ class OwnerLogin:
     password: str = field(repr=False)
 
 
-def parse_owner_url(text: str) -> OwnerLogin:
+def parse_owner_url(text: str, *, default_user: str = "") -> OwnerLogin:
     """Split a URL, whose password need not be escaped. Raises SetupError."""
     scheme = "mariadb" if text.lower().startswith("mariadb") else "mysql"
     start, *rest = re.split(r"\?(?=[\w-]+=)", text.partition("://")[2], maxsplit=1)
@@ -74,7 +74,7 @@ def parse_owner_url(text: str) -> OwnerLogin:
     except ValueError as error:
         raise SetupError("invalid_url", f"The URL{str(error).removeprefix('url')}.", _FIX) from None
     options: dict[str, Any] = _options("".join(rest))
-    user = options.pop("user", user)
+    user = options.pop("user", user) or default_user
     password = options.pop("password", password)
     if not user:
         raise SetupError("invalid_url", "The URL names no login.", _FIX)
