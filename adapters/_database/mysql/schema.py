@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final
 
@@ -25,6 +25,10 @@ _COLUMNS: Final = """
 SELECT column_name, column_type, is_nullable, column_default, extra, generation_expression, column_comment
 FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = $1 AND privileges LIKE '%select%'
 ORDER BY ordinal_position
+"""
+_INDEXES: Final = """
+SELECT index_name, index_type, column_name, sub_part FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = $1 AND non_unique = 1 ORDER BY index_name, seq_in_index
 """
 _DEFAULT_RULES: Final = ("RESTRICT", "NO ACTION")
 
@@ -64,6 +68,7 @@ async def _table(session: MysqlSession, inventory: Inventory, name: str) -> dict
         "columns": [_column(row, is_mariadb=session.is_mariadb) for row in readable.values()],
         "left_out": [column for column, *_ in columns if column not in readable],
         "constraints": [each[:TEXT_CHARS_MAX] for each in constraints],
+        "indexes": list(_other_indexes((await session.run(_INDEXES, [name])).rows, readable)),
         "triggers": [trigger.name for trigger in inventory.triggers[name]],
     }
     return with_masks(session.settings, (database, name), table)
@@ -91,6 +96,21 @@ def _unique_keys(indexes: Sequence[Row]) -> Iterator[str]:
     for index, rows in groupby(indexes, lambda row: row[0]):
         columns = ", ".join(_name(row[1]) if row[1] else "an expression" for row in rows)
         yield f"{'PRIMARY KEY' if index == 'PRIMARY' else 'UNIQUE'} ({columns})"
+
+
+def _other_indexes(rows: Sequence[Row], readable: Collection[str]) -> Iterator[str]:
+    """Describe the indexes that are not unique and have no left-out column."""
+    for (_, method), group in groupby(rows, lambda row: row[:2]):
+        parts = [row[2:] for row in group]
+        if all(column is None or column in readable for column, _ in parts):
+            columns = ", ".join(_index_part(*part) for part in parts)
+            yield f"{method} ({columns})".removeprefix("BTREE ")
+
+
+def _index_part(column: str | None, prefix_length: str | None) -> str:
+    if column is None:
+        return "an expression"
+    return f"{_name(column)}({prefix_length})" if prefix_length else _name(column)
 
 
 def _foreign_keys(inventory: Inventory, database: str, table: str) -> Iterator[str]:

@@ -42,6 +42,11 @@ SELECT json_strip_nulls(json_build_object(
   'unique_indexes', (SELECT json_agg(substring(pg_get_indexdef(indexrelid, 0, true) FROM ' USING \\w+ (.*)'))
     FROM pg_index WHERE indrelid = c.oid AND indisunique
       AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u'))),
+  'indexes', (SELECT json_agg(left(substring(pg_get_indexdef(indexrelid, 0, true) FROM ' USING (?:btree )?(.*)'),
+      {TEXT_CHARS_MAX}) ORDER BY indexrelid)
+    FROM pg_index WHERE indrelid = c.oid AND indisvalid AND NOT indisunique AND NOT indisexclusion
+      AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = indexrelid
+        AND refobjid = c.oid AND refobjsubid > 0 AND NOT has_column_privilege(c.oid, refobjsubid::int2, 'SELECT'))),
   'triggers', (SELECT json_agg(tgname ORDER BY tgname) FROM pg_trigger
     WHERE tgrelid = c.oid AND NOT tgisinternal AND tgenabled <> 'D')))
 FROM unnest($1::oid[]) WITH ORDINALITY AS chosen (id, position) JOIN pg_class c ON c.oid = id ORDER BY position

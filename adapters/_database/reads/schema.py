@@ -88,6 +88,6 @@ def with_masks(settings: Settings, name: tuple[str, str], table: dict[str, Any])
 SCHEMA_READ: Final = Read(
     "schema",
     read_schema,
-    summary="List the database's tables with their columns, keys and comments. It needs no approval.",
+    summary="List the database's tables with their columns, keys, indexes and comments. It needs no approval.",
     arguments=SchemaQuery,
 )

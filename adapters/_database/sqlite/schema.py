@@ -9,6 +9,7 @@ from adapters._database.connection.session import Session
 from adapters._database.reads.schema import Schema, with_masks
 from adapters._database.sqlite.column_types import SQLITE_TABLES
 from adapters._database.sqlite.location import SQLITE_SCHEMA
+from adapters._database.statement.text import tokenize
 from remit import Rejected
 
 _DETAILS: Final = "SELECT type, name, sql FROM sqlite_master WHERE tbl_name = ?1 COLLATE NOCASE AND sql NOT NULL"
@@ -27,15 +28,26 @@ class SqliteSchema(Schema):
         tables = []
         for name in chosen:
             parts = (await session.run(_DETAILS, [name])).rows
+            hidden = await _hidden_columns(session, name)
             table = {
                 "name": name,
                 "definition": next(str(sql) for kind, _, sql in parts if kind in ("table", "view")),
-                "left_out": await _hidden_columns(session, name),
+                "left_out": hidden,
                 "unique_indexes": [str(sql) for _, _, sql in parts if str(sql).startswith("CREATE UNIQUE")],
+                "indexes": [str(sql) for _, _, sql in parts if _is_usable_index(str(sql), hidden)],
                 "triggers": [trigger for kind, trigger, _ in parts if kind == "trigger"],
             }
             tables.append(with_masks(session.settings, (SQLITE_SCHEMA, name), table))
         return tables
+
+
+def _is_usable_index(sql: str, hidden: list[str]) -> bool:
+    """Whether it creates an index that is not unique. The condition on a left-out column could quote its values."""
+    if not sql.startswith("CREATE INDEX"):
+        return False
+    with suppress(Rejected):
+        return {name.lower() for name in tokenize(sql, "sqlite").names}.isdisjoint(map(str.lower, hidden))
+    return False
 
 
 async def _hidden_columns(session: Session, table: str) -> list[str]:

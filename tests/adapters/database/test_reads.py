@@ -239,3 +239,14 @@ async def test_a_schema_of_a_thousand_tables_is_named_and_can_be_filtered(db):
     assert len((await schema(client))["table_names"]) == count
     assert [table["name"] for table in (await schema(client, "T7, t99*"))["tables"]][:3] == ["t7", "t99", "t990"]
     assert "No table matches" in (await schema(client, "orders"))["note"]
+
+
+async def test_the_schema_lists_other_indexes_unless_they_use_a_left_out_column(any_db):
+    any_db.sql(
+        f"""CREATE TABLE visit (id integer PRIMARY KEY, city varchar(20), age integer, illness varchar(20));
+        CREATE INDEX by_place ON visit (city, age);
+        CREATE INDEX rare ON visit {"(illness)" if any_db.is_mysql else "(age) WHERE illness = 'gout'"}"""
+    )
+    (table,) = (await schema(any_db.connect(leave_out=[f"{any_db.schema}.visit.illness"])))["tables"]
+    assert [index.removeprefix("CREATE INDEX by_place ON visit ") for index in table["indexes"]] == ["(city, age)"]
+    assert "gout" not in str(table)
