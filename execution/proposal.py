@@ -322,6 +322,7 @@ class CallView:
     facts: what checks other than the diff have read. references: sentences about the values that are not signed.
     undo: undoable, stays or final; empty before the preview. undoes: the command that it reverses, if any.
     changes: what it will do to which objects, once it has a preview.
+    may_ask_again: its preview could not know what the earlier calls leave, so it may need its own approval.
     """
 
     position: int
@@ -344,6 +345,7 @@ class CallView:
     undo_command_id: str | None = None
     error_code: str | None = None
     changes: ChangeList | None = None
+    may_ask_again: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

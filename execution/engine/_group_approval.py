@@ -46,6 +46,7 @@ from execution.store.incarnation import expiry_clock_ms
 
 _DIFFERS: Final = "it differs from what the approver of the plan saw"
 _READ_DIFFERS: Final = "a check has read something else than the approver of the plan saw"
+_NOT_FORESEEN: Final = "its effect depends on earlier calls, and is not what the plan's page could show"
 _STOPPED: Final = "the plan was stopped"
 _DERIVED: Final = ("object_id", "title", "key_label")
 """The parameters that follow from the arguments and are never sent."""
@@ -220,8 +221,10 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
     is_high_risk = catalog.risk_minimum(root).risk == "high"
     for gate, shown in evidence.preview.receipts.items():
         if not covers_turn(shown, read.get(gate, NOTHING_READ), is_high_risk=is_high_risk):
+            if is_provisional(shown):
+                return _NOT_FORESEEN
             # A diff means that the call would overwrite something else. Other values can depend on earlier calls.
-            return CHANGED if DIFF in shown.data and not is_provisional(shown) else _READ_DIFFERS
+            return CHANGED if DIFF in shown.data else _READ_DIFFERS
     unseen = [receipt for gate, receipt in read.items() if gate not in evidence.preview.results]
     if unseen and (is_high_risk or any(map(replaces_unseen_object, unseen))):
         return _READ_DIFFERS

@@ -63,6 +63,7 @@ _CLAUSES: Final = {
     CallState.UNCERTAIN: ("may have had an effect", "may have had an effect"),
     CallState.NOT_RUN: ("did not run", "did not run"),
 }
+_MAY_ASK_AGAIN: Final = ("may need another approval, depending on what the earlier calls do",) * 2
 _RESTORED: Final = "The journal was restored from a backup, so calls may have run that it does not show."
 _CORRECT: Final = (
     "Correct the call at fault and propose the whole plan again. To try exactly the same calls again, set the plan's "
@@ -174,6 +175,8 @@ def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
         )
     if view.state == Blocker.AWAITING_APPROVAL and view.waiting_for and view.approval.state == ApprovalState.PENDING:
         said = f"{_NAME} is waiting for {view.waiting_for.what}, which covers {_all_calls(group)}."
+        if uncertain := _ranges(call.position for call in group.calls if call.may_ask_again):
+            said = f"{_NAME} is waiting for {view.waiting_for.what}. {_clause(uncertain, _MAY_ASK_AGAIN)}"
         said += " None has run."
         if all(call.changes for call in group.calls):
             said += f" If approved: {plan_sum(group.calls)}"
