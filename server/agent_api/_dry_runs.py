@@ -13,7 +13,7 @@ from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
 from execution.proposal import GroupCall, Proposal
 from server.agent_api._reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused
-from server.agent_api.preview import NOT_CHECKED, ToolPreview
+from server.agent_api.preview import NOT_CHECKED, ONE_APPROVAL, ToolPreview
 from server.agent_api.results import Preview
 
 
@@ -57,7 +57,10 @@ async def checked_preview(catalog: Catalog, proposal: Proposal, preview: Preview
         return _without_findings(preview, [str(error)])
     if found.get("is_error"):
         return _refused(preview, found)
-    return _with_findings(preview, [f"If it ran now: {found['counts']}"], found)
+    sentences = [f"If it ran now: {found['counts']}"]
+    if found.get("irreversible"):
+        sentences.append("It cannot be undone.")
+    return _with_findings(preview, sentences, found)
 
 
 async def read_for_agent(
@@ -91,9 +94,18 @@ async def _checked_plan(catalog: Catalog, calls: Sequence[GroupCall], preview: P
     reasons = list(dict.fromkeys(reasons))
     if not checked:
         return _without_findings(preview, reasons)
+    if final := _positions_with("irreversible", checked):
+        sentences.append(f"These calls cannot be undone: {final}.")
+    if provisional := _positions_with("provisional", checked):
+        sentences.append(f"These calls may need another approval, depending on what earlier ones do: {provisional}.")
+        preview = preview.model_copy(update={"say_to_user": preview.say_to_user.replace(ONE_APPROVAL, "")})
     if unchecked := [str(position) for position in range(1, len(calls) + 1) if position not in checked]:
         sentences.append(f"These calls were not checked against the data, and are not counted: {', '.join(unchecked)}.")
     return _with_findings(preview, [*sentences, *reasons], {"calls": [checked[each] for each in sorted(checked)]})
+
+
+def _positions_with(flag: str, checked: dict[int, dict[str, Any]]) -> str:
+    return ", ".join(str(position) for position in sorted(checked) if checked[position].get(flag))
 
 
 def _dry_runs_of_plan(catalog: Catalog, calls: Sequence[GroupCall]) -> list[DryRun]:

@@ -26,6 +26,7 @@ from server.agent_api.errors import GatewayRefused, intake_refusal
 from server.agent_api.gateway import AuthorizedProposal
 from server.agent_api.results import Approval, PlannedStep, Preview, format_time
 
+ONE_APPROVAL: Final = ", and one approval would cover them"
 NOT_CHECKED: Final = "The arguments were not checked against the system's data."
 _KNOWN: Final = (
     "This version was proposed before; proposing the same values again returns that command. Nothing was proposed."
@@ -165,9 +166,7 @@ def _plan_summary_text(plan: PlanSummary) -> str:
     if plan.giving_way:
         said.append(f"It would replace {', '.join(map(_version_label, plan.giving_way))}.")
     if "calls" in plan.params:
-        said = [
-            f"All {len(plan.params['calls'])} calls are valid, and one approval would cover them. Nothing was proposed."
-        ]
+        said = [f"All {len(plan.params['calls'])} calls are valid{ONE_APPROVAL}. Nothing was proposed."]
     elif any(gate.covers for gate in plan.approvals):
         said.append("A person would have to approve it, unless an approval rule applies.")
     elif plan.approvals:

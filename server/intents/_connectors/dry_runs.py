@@ -47,7 +47,7 @@ def dry_run_reads(writes: Iterable[Write]) -> list[Read]:
 
 
 async def _run(write: Write, call: Call[Any, Any]) -> dict[str, Any]:
-    return _findings(await _preview(write, call), _CHANGES_MAX)
+    return _findings(write, await _preview(write, call), _CHANGES_MAX)
 
 
 async def _run_plan(writes: Mapping[str, Write], call: Call[_Plan, Any]) -> dict[str, Any]:
@@ -61,7 +61,8 @@ async def _run_plan(writes: Mapping[str, Write], call: Call[_Plan, Any]) -> dict
             own = replace(call, args=_parse(models, planned))
             preview = await _preview(writes[planned.tool], own)
         lists.append(replace(preview.changes, all_changes=()))
-        found.append({"call": planned.position, **_findings(preview, share if index < _CHANGES_MAX else 0)})
+        findings = _findings(writes[planned.tool], preview, share if index < _CHANGES_MAX else 0)
+        found.append({"call": planned.position, **findings, "provisional": preview.is_provisional})
     return {"counts": _counts(lists), "calls": found}
 
 
@@ -91,13 +92,14 @@ def _counts(lists: Sequence[ChangeList]) -> str:
     return " ".join([count_changes(lists), *unlisted])
 
 
-def _findings(preview: Preview, changes_max: int) -> dict[str, Any]:
+def _findings(write: Write, preview: Preview, changes_max: int) -> dict[str, Any]:
     listed = preview.changes
     cautions = [f"{each.name}: {each.caution}." for each in listed.changes if each.caution]
     losses = [each.irreversible for each in listed.changes]
     warnings = dict.fromkeys(filter(None, [preview.warning, *losses, *cautions[:_CHANGES_MAX]]))
     return {
         "counts": _counts([listed]),
+        "irreversible": any(losses) or (write.undo is None and bool(listed.changes)),
         "summary": list(listed.summary),
         "warnings": list(warnings),
         "notes": list(listed.notes),
