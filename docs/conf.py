@@ -1,6 +1,7 @@
 """Sphinx settings for the manual. Build it with `make docs`."""
 
 import tomllib
+from collections.abc import Iterator
 from pathlib import Path
 
 from sphinx.application import Sphinx
@@ -11,6 +12,7 @@ extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon", "sphin
 
 html_theme = "furo"
 html_title = f"Remit {release}"
+templates_path = ["_templates"]
 html_show_copyright = False
 html_copy_source = False
 smartquotes = False  # they would turn the two hyphens of an option into a dash
@@ -31,5 +33,14 @@ def _link_changelog(app: Sphinx, page: str, source: list[str]) -> None:
     source[0] = source[0].replace("../CHANGELOG.md)", "changelog.md)")
 
 
+def _redirects(app: Sphinx) -> Iterator[tuple[str, dict[str, str], str]]:
+    """Yield a page at each former URL that leads to the present one."""
+    for old, new in tomllib.loads(Path(app.srcdir, "redirects.toml").read_text("utf-8")).items():
+        former = old.removesuffix(".md")
+        present, _, fragment = new.partition(".md")
+        yield former, {"url": app.builder.get_relative_uri(former, present) + fragment}, "redirect.html"
+
+
 def setup(app: Sphinx) -> None:
     app.connect("source-read", _link_changelog)
+    app.connect("html-collect-pages", _redirects)

@@ -67,11 +67,11 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "pace.shared": Behaviour(
             sentence="One refusal for load holds back every command to that system; no attempt is spent on it.",
-            source="docs/reference/retries.md",
+            source="docs/explanations/repeats.md",
         ),
         "pace.bulkhead": Behaviour(
             sentence="A system that hangs delays no command for another, and is not flooded.",
-            source="docs/reference/retries.md",
+            source="docs/explanations/repeats.md",
         ),
         "law.compensation": Behaviour(
             sentence="What is rejected is undone in reverse, each undoing read back.",

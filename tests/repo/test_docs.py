@@ -13,9 +13,10 @@ import typer.main
 from execution.core.transitions import state_diagram
 from execution.simulation.monitors.witness import Invariant
 from server.cli.help_text import CommandGroup
+from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.loader import parse_settings
-from tests.repo.tree import ROOT, documents, text
+from tests.repo.tree import ROOT, anchors, documents, text
 
 BASE_CONFIGURATION = """
 installation.id = "inst_01kb9zq3m4n5p6q7r8s9t0v1w2"
@@ -54,6 +55,17 @@ def test_documented_commands_and_flags_exist(document, cli):
     } == {}
 
 
+def test_the_manual_teaches_only_the_current_name_of_each_command(cli):
+    pages = set(documents()) - {"CHANGELOG.md", "docs/reference/glossary.md"}
+    older = [
+        (page, words)
+        for page in sorted(pages)
+        for words, first in re.findall(r"\bremit (([a-z-]+)(?: [a-z-]+)?)", text(page))
+        if current_name(words) != words or cli.resolve_command_alias(first) != first
+    ]
+    assert older == []
+
+
 def merged(base, extra):
     if not (isinstance(base, dict) and isinstance(extra, dict)):
         return extra
@@ -76,8 +88,7 @@ def test_links_and_source_paths_exist(document):
         target = (ROOT / document).parent / path if path else ROOT / document
         assert target.exists(), path
         if anchor:
-            headings = re.findall(r"^#+ (.*)", target.read_text(), re.MULTILINE)
-            assert anchor in [re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings]
+            assert anchor in anchors(target), path
     paths = re.findall(r"`((?:execution|adapters|capabilities|tests|server/\w+)/[\w/.]*)`", text(document))
     assert [path for path in paths if not (ROOT / path).exists()] == []
 

@@ -3,6 +3,7 @@
 import ast
 import functools
 import io
+import re
 import subprocess
 import tokenize
 from collections.abc import Iterator
@@ -34,6 +35,12 @@ def documents() -> list[str]:
         "CHANGELOG.md",
         *(path for path in files() if path.startswith("docs/") and path.endswith(".md")),
     ]
+
+
+def anchors(page: Path) -> list[str]:
+    """The fragments with which a link can name the headings of a Markdown file."""
+    headings = re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)
+    return [re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings]
 
 
 def text(path: str) -> str:
