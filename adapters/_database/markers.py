@@ -123,10 +123,15 @@ class Marker:
             'UPDATE MARKER SET summary = $2 WHERE "key" = $1', self.key, replace(record, is_undone=True).summary
         )
 
-    async def commit(self, record: Record, document: Mapping[str, Any]) -> Result:
-        """Fill in the marker, clear some expired ones, and commit the transaction."""
+    async def write(self, record: Record, document: Mapping[str, Any]) -> int:
+        """Fill in the marker, and return the size of its payload."""
         payload = Fernet(self.secret).encrypt(zlib.compress(json.dumps(document).encode(), 1)) if self.secret else None
         await self._table.store(self.key, record.summary, payload)
+        return len(payload or b"")
+
+    async def commit(self, record: Record, document: Mapping[str, Any]) -> Result:
+        """Fill in the marker, clear some expired ones, and commit the transaction."""
+        await self.write(record, document)
         await self._table.clear_expired()
         await self.session.commit()
         return self._result(record, document)

@@ -24,6 +24,7 @@ from execution.api.model import Check, Compensation, DefinitionError, Effect, In
 from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._calls.attachments import full_receipt, is_erased, unsealed_plan
+from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.check_fields import OUTLOOK_FIELD, WARNING_FIELD
 from execution.core._calls.readings import from_document, is_same_state
 from execution.core._calls.tools import has_tool_error
@@ -188,7 +189,7 @@ def _plan_undo(
     given = json.loads(proposed.content or b"{}")
     if proposed.site not in binding.places or "steps" not in given:
         raise IntakeRefused(NOT_UNDOABLE, detail="Propose the undo of the original command again.")
-    if previous.version:
+    if previous.version and previous.command_id not in given.get("continues", ()):
         raise IntakeRefused(ALREADY_UNDONE, command_id=previous.command_id, detail="It has already been undone.")
     params = {
         "intent": binding.intent.name,
@@ -290,6 +291,8 @@ def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Ca
     if standing is not None and standing.is_terminal:  # a duplicate, even after the saved values have expired
         return proposal
     frozen = {"title": f"Undo: {command_title(original)}", **freeze()._asdict()}
+    if stopped := [each.command_id for each in earlier if has_stopped_early(each)]:
+        frozen["continues"] = stopped
     return replace(proposal, content=canonical(frozen).encode())
 
 

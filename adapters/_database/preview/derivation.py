@@ -209,7 +209,11 @@ class SearchDerivation(Derivation):
 
     def select(self, columns: Sequence[str]) -> str:
         """Return a query of some columns of the matching rows."""
-        return self.query(self._body([f"{self.alias}.{quoted(name)}" for name in columns]))
+        return self.select_items([f"{self.alias}.{quoted(name)}" for name in columns])
+
+    def select_items(self, items: Sequence[str]) -> str:
+        """Return a query of expressions over the matching rows. Its columns are remit_0, remit_1 and so on."""
+        return self.query(self._body(items))
 
     async def check(self) -> None:
         items = ["1"]
@@ -224,7 +228,8 @@ class SearchDerivation(Derivation):
         key = self.source.select_list(self.table, self.source.key(self.table), self.alias)
         return await self.count_of(self.query(self._body(key or ["1"]), is_distinct=bool(key and self.joined)))
 
-    async def _cells(self) -> list[Cell]:
+    async def cells(self) -> list[Cell]:
+        """Return how each assigned column gets its value. Raises Underivable."""
         statement = self.statement
         self.require_no_sequences(statement.ctes, statement.joined, statement.where)
         has_unknown_source = self.passes_on_unknowns(statement.ctes, statement.joined)
@@ -248,7 +253,7 @@ class SearchDerivation(Derivation):
         return list(cells.values())
 
     async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
-        cells = await self._cells()
+        cells = await self.cells()
         key = self.source.key(self.table)
         names = self.source.columns(self.table)
         if is_slim and key and cells:

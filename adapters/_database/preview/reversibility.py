@@ -25,7 +25,7 @@ async def obstacles(source: RowSource, effect: Effect) -> dict[Table, str]:
     for link in effect.cascade.blind:
         found[link.parent] = f"Remit cannot read the rows of {link.child.label} that change with it."
     for table, changes in by_table(effect.changes).items():
-        if reason := _obstacle(table, changes) or await _inheritance_obstacle(source, table, changes):
+        if reason := table_obstacle(table, changes) or await _inheritance_obstacle(source, table, changes):
             found[table] = reason
     return found
 
@@ -44,7 +44,8 @@ def suspected_deletions(effect: Effect) -> list[str]:
     return notes
 
 
-def _obstacle(table: Table, changes: Sequence[RowChange]) -> str:
+def table_obstacle(table: Table, changes: Sequence[RowChange]) -> str:
+    """Return why these changes to a table cannot be undone, or an empty string."""
     rows = (row for change in changes for row in (change.before, change.after) if row)
     if not table.key or any(None in pick(row, table.visible_key) for row in rows):
         return f"Rows of {table.label} have no primary key, so an undo could not find them."

@@ -18,7 +18,10 @@ _TOLERANCE: Final = 1.5
 """Reading can speed up, so a preview is given up only if it is far behind."""
 _BATCH_SHARE: Final = 0.25
 """A suggested batch must also fit when the machine is busier."""
-_SPLIT: Final = "Split it by ranges of the primary key, and propose each range as a call of its own"
+_SPLIT: Final = (
+    "If it is one UPDATE or DELETE, propose it with `in_batches: true`. "
+    "Otherwise split it by ranges of the primary key, and propose each range as a call of its own"
+)
 
 
 class TimeLimit:

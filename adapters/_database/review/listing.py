@@ -127,7 +127,7 @@ def _listed(part: Part, entries: Entries, exceptions: Mapping[int, RowChange], r
         reason = part.irreversible.get(table, "")
         shown += [entries.of(change, reason) for change in (*odd, *_spread(usual, quota - len(odd)))]
         if rest := len(group) - quota:
-            shown.append(_counted(table, action, rest, reason, is_rest=True))
+            shown.append(counted_entry(table, action, rest, reason, is_rest=True))
     return shown
 
 
@@ -140,8 +140,8 @@ def _sampled(part: Part, patterns: Patterns, entries: Entries, exceptions: Mappi
     keys = {entry.key for entry in odd}
     shown = odd + [entry for entry in (entries.of(each, reason) for each in part.changes) if entry.key not in keys]
     if rest := patterns.all.count - len(shown):
-        shown.append(_counted(table, part.changes[0].action, rest, reason, is_rest=True))
-    return shown + [_counted(*event, count, reason) for event, count in part.cascades.items()]
+        shown.append(counted_entry(table, part.changes[0].action, rest, reason, is_rest=True))
+    return shown + [counted_entry(*event, count, reason) for event, count in part.cascades.items()]
 
 
 def _spread(changes: Sequence[RowChange], count: int) -> list[RowChange]:
@@ -172,7 +172,7 @@ def _quotas(groups: Iterable[Sequence[RowChange]], room: int) -> list[int]:
     return [1] * len(sizes)
 
 
-def _counted(table: Table, action: Action, count: int, irreversible: str, *, is_rest: bool = False) -> Change:
+def counted_entry(table: Table, action: Action, count: int, irreversible: str, *, is_rest: bool = False) -> Change:
     """Return one entry for rows that are not shown."""
     name = f"{table.label}: {count:,} {'more ' if is_rest else ''}row{'' if count == 1 else 's'}"
     return Change(kind="row", name=name, action=ACTIONS[action], count=count, irreversible=irreversible)

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, exists, func, literal_column, or_, select, tuple_
 
-from execution.core._calls.batches import BATCH
+from execution.core._calls.batches import BATCH, runs_in_batches
 from execution.core._calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core._calls.order import WriteOrder, proposal_order
 from execution.core.command import Approval, Command, DueSaga
@@ -164,7 +164,7 @@ def _line_queries(conn: Connection, root: Command, order: WriteOrder) -> list[St
 def read_line(conn: Connection, root: Command, order: WriteOrder, *, in_batches: bool = False) -> Line:
     """Find the calls that the command must wait for."""
     sending, earlier, rivals = fetch_each(conn, _line_queries(conn, root, order))
-    passed = set() if in_batches or not (sending or earlier) else _running_in_batches(conn, root)
+    passed = set() if in_batches or not (sending or earlier) else _running_in_batches(conn, root, order)
     if passed or any(is_stalled for _, _, is_stalled in earlier):
         earlier = [row for row in _without_stalled(conn, root, order) if row[0] not in passed]
         sending = [row for row in sending if row[0] not in passed]
@@ -181,8 +181,13 @@ def read_line(conn: Connection, root: Command, order: WriteOrder, *, in_batches:
     )
 
 
-def _running_in_batches(conn: Connection, root: Command) -> set[str]:
-    return {command_id for (command_id,) in _IN_BATCHES.rows(conn, root.tenant, root.object_kind, root.site)}
+def _running_in_batches(conn: Connection, root: Command, order: WriteOrder) -> set[str]:
+    """Return the writes in batches that have begun, and those that wait behind them."""
+    found = {command_id for (command_id,) in _IN_BATCHES.rows(conn, root.tenant, root.object_kind, root.site)}
+    for command_id, _, _ in _ALL_AHEAD[order].rows(conn, *_line_values(root)) if found else ():
+        if command_id not in found and runs_in_batches(registry.load_saga(conn, command_id)):
+            found.add(command_id)
+    return found
 
 
 def _without_stalled(conn: Connection, root: Command, order: WriteOrder) -> list[Any]:

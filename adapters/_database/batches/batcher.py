@@ -1,0 +1,80 @@
+"""Finds the range of keys for a batch, and changes its rows."""
+
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import ClassVar
+
+from adapters._database.batches.chunks import Group, groups_of
+from adapters._database.batches.target import Target
+from adapters._database.parts import Part
+from adapters._database.preview.announcements import announce
+from adapters._database.preview.inserts import derive
+from adapters._database.preview.prediction import list_rows
+from adapters._database.preview.screening import Screened
+from adapters._database.rows.changes import known
+from adapters._database.side_effects.counters import RowCounter
+from adapters._database.write.runner import StatementRunner
+from adapters._database.write.verification import other_outcome
+
+Key = Sequence[str]
+
+
+class Batcher(Part):
+    """What differs between databases in a change in batches.
+
+    Attributes:
+        pause_s: The time between two batches that other writers need to get their turn.
+        unordered_types: The types of keys that do not compare with a constant in the order in which they sort.
+        length: The expression for the number of bytes in a value.
+    """
+
+    module = "batcher"
+    pause_s: ClassVar[float] = 0.0
+    unordered_types: ClassVar[tuple[str, ...]] = ()
+    length: ClassVar[str] = "length({})"
+
+    def __init__(self, target: Target) -> None:
+        self.target = target
+        self.source = target.source
+        self.key_columns = [target.column(name) for name in target.table.key]
+
+    def compared(self, operator: str, key: Key) -> str:
+        """Return the condition that compares a row's key with this one."""
+        return f"({', '.join(self.key_columns)}) {operator} ({', '.join(self._literals(key))})"
+
+    def _literals(self, key: Key) -> list[str]:
+        table = self.target.table
+        return list(map(self.source.dialect.literal, key, (table.columns[name] for name in table.key)))
+
+    async def key_after(self, condition: str, rows: int) -> Key | None:
+        """Return the key of the last of so many rows, or None if there are fewer.
+
+        The rows need not match the statement, so that a batch never searches far for its rows.
+        """
+        table = self.target.table
+        alias = self.target.derivation.alias
+        key = ", ".join(self.key_columns)
+        found = f"SELECT {key} FROM {table.sql} AS {alias} WHERE {condition} ORDER BY {key} LIMIT 1 OFFSET {rows - 1}"
+        items = ", ".join(self.source.select_list(table, table.key))
+        result = await self.source.session.run(f"SELECT {items} FROM ({found}) AS remit_key")
+        return known(map(self.source.dialect.decode, result.rows[0])) if result.rows else None
+
+    async def change(self, screened: Screened) -> list[Group]:
+        """Run a batch's statement as any other listed change, and return its rows. Raises Rejected or TooManyRows."""
+        derivation = await derive(self.source, screened)
+        rows = await derivation.count()
+        if not rows:
+            return []
+        counter = await RowCounter.start(self.source)
+        effect = await list_rows(derivation, rows)
+        announce(self.source.dialect, effect)
+        runner = StatementRunner.of(self.source.dialect.kind)(self.source)
+        changes = await runner.run(effect)
+        await runner.check_constraints()
+        guarded = {table.root for table in effect.cascade.guarded}
+        if guarded and (tables := await counter.unexplained([effect.cascade], only=guarded)):
+            raise other_outcome(effect.triggers, f"changed rows in {', '.join(tables)} that Remit cannot see")
+        return await groups_of(self.source, changes)

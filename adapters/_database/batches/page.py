@@ -1,0 +1,149 @@
+"""What the approver of a change in batches sees, and the terms that they sign.
+
+The first and the last rows get an ordinary preview, with all its checks. The database sums up the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from adapters._database.batches.assessment import Assessment, assess
+from adapters._database.batches.terms import Terms, schema_digest, with_margin
+from adapters._database.batches.undo_outlook import obstacle, space_note
+from adapters._database.connection.client import Database
+from adapters._database.markers import Marker
+from adapters._database.preview.overwritten_columns import overwrite_notes
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, counted_entry, list_changes
+from adapters._database.review.summary import rows
+from adapters._database.rows import display
+from adapters._database.rows.catalog import Table, Trigger
+from adapters._database.rows.changes import Overlay
+from remit import Call, ChangeList, Fact, Preview
+
+NOT_ATOMIC: Final = (
+    "This runs in batches, and is not atomic. The application sees it partly done, and a cancellation or an error "
+    "leaves the finished batches in place."
+)
+_MEANWHILE: Final = (
+    "Each batch applies the statement to the rows as they are then. A row that no longer matches is skipped. A row "
+    "that has come to match is changed if it is in the range and its batch is still to come. No row is changed twice."
+)
+
+
+async def preview(call: Call[Any, Database]) -> Preview:
+    """Return the page, with the real values of masked columns."""
+    found = await assess(call.client, call.args.statements)
+    async with call.client.reading_markers() as session:
+        lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
+    if lost is None or lost.command == call.command_id:
+        return await _describe(call.client, found, is_for_agent=False)
+    shown = await _describe(call.client, found, is_for_agent=False, replaces=lost.command)
+    warning = (
+        f"The same statement already changed {rows(lost.counts['done'])} by {lost.written_at[:10]}. The journal lacks "
+        "that command, as after a restore from a backup. Approving this one starts again from the first row."
+    )
+    return replace(shown, warning=f"{warning} {shown.warning}")
+
+
+async def dry_run(call: Call[Any, Database]) -> Preview:
+    """Return the page's content for an agent."""
+    return await _describe(call.client, await assess(call.client, call.args.statements), is_for_agent=True)
+
+
+async def _describe(database: Database, found: Assessment, *, is_for_agent: bool, replaces: str = "") -> Preview:
+    target = found.target
+    effect = found.effect
+    deleted = sum(count for (_, action), count in effect.counts.items() if action == "delete")
+    terms = Terms(
+        moment=found.moment.isoformat(),
+        first=found.survey.keys[0],
+        last=found.survey.keys[-1],
+        rows=effect.rows,
+        cascaded=deleted if effect.has_exact_counts else None,
+        schema=schema_digest(target),
+        sample=found.sample.unmasked.digest,
+        replaces=replaces,
+    )
+    reason = next(iter(found.sample.obstacles[0].values()), "") or obstacle(target, effect, found.undo_bytes)
+    listed = await _list(database, found, reason, is_for_agent=is_for_agent)
+    warnings = [NOT_ATOMIC, *found.warnings, *map(_for_batches, found.sample.effects[0].warnings)]
+    if not effect.has_exact_counts:
+        reached = display.joined(sorted({link.child.label for link in target.links}))
+        warnings.append(f"Through foreign keys, rows that Remit cannot count may also change in {reached}.")
+    return Preview(
+        replace(
+            listed,
+            summary=(*found.survey.summary, _limits(found, terms)),
+            notes=tuple(dict.fromkeys([*_notes(found, is_undoable=not reason), *listed.notes])),
+            is_complete=effect.has_exact_counts and not target.triggers,
+            unlisted="It also runs triggers." if target.triggers else "",
+        ),
+        state=asdict(terms),
+        facts=_facts(found),
+        warning=" ".join(dict.fromkeys(warnings)),
+        in_batches=True,
+    )
+
+
+async def _list(database: Database, found: Assessment, reason: str, *, is_for_agent: bool) -> ChangeList:
+    sample = found.sample
+    target = found.target
+    (effect,) = sample.effects if is_for_agent else sample.unmasked.effects
+    own = [change for change in effect.changes if not change.cause]
+    labels = await read_labels(database, sample.catalog, sample.dialect, own, Overlay())
+    strings = {token.text for token in target.screened.statement.text.tokens if token.kind == "string"}
+    part = Part(own, {target.table: reason}, cascades=found.effect.counts)
+    listed = list_changes([part], labels, is_proposal=True, proposed=strings)
+    rest = found.effect.rows - sum(entry.count for entry in listed.changes)
+    counted = [counted_entry(target.table, target.action, rest, reason, is_rest=True)] if rest > 0 else []
+    counted += [counted_entry(*event, count, reason) for event, count in found.effect.counts.items()]
+    return replace(listed, changes=(*listed.changes, *counted), all_changes=())
+
+
+def _limits(found: Assessment, terms: Terms) -> str:
+    table = found.target.table
+    ends = (dict(zip(table.key, key, strict=True)) for key in (terms.first, terms.last))
+    first, last = (display.row_name(found.sample.dialect, table, row) for row in ends)
+    cascades = f", and {with_margin(terms.cascaded):,} more that foreign keys delete" if terms.cascaded else ""
+    return f"The approval covers at most {rows(with_margin(terms.rows))} from {first} to {last}{cascades}."
+
+
+def _notes(found: Assessment, *, is_undoable: bool) -> list[str]:
+    target = found.target
+    notes = [_MEANWHILE, *found.notes, *trigger_note(target.triggers)]
+    notes += map(_for_batches, found.sample.effects[0].notes)
+    if is_undoable:
+        deleted = [link.child for link in target.links if link.action == "delete"]
+        notes += overwrite_notes(found.sample.dialect, [target.table, *deleted] if target.action == "delete" else [])
+        notes.append(space_note(found.undo_bytes))
+    return notes
+
+
+def _for_batches(text: str) -> str:
+    """Adapt what the ordinary checks say about a call that is one transaction."""
+    for said, instead in (
+        ("the whole call back", "that batch back and stops"),
+        ("the call is rolled back", "the change stops there"),
+        ("The call would then be rolled back", "The change would then stop there"),
+        (" The result says what was stored.", ""),
+    ):
+        text = text.replace(said, instead)
+    return text
+
+
+def trigger_note(triggers: Mapping[Trigger, Table]) -> list[str]:
+    """Name the triggers that run for each batch."""
+    names = "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in triggers.items())
+    return (
+        [f"These also run: {names}. In batches, Remit neither measures nor undoes what they change."] if names else []
+    )
+
+
+def _facts(found: Assessment) -> dict[str, Fact]:
+    target = found.target
+    events = {(target.table.label, target.action), *((link.child.label, link.action) for link in target.links)}
+    columns = [f"{target.table.label}.{name}" for name in target.written]
+    return display.facts(events, columns, with_margin(found.effect.rows + sum(found.effect.counts.values())))

@@ -1,0 +1,63 @@
+"""Adds `in_batches` to the tool `propose_NAME_sql`."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Any, Final
+
+from pydantic import Field
+
+from adapters._database.batches import page, undo_page
+from adapters._database.batches.undo import UndoJob
+from adapters._database.batches.write import WriteJob
+from adapters._database.connection.client import Database
+from adapters._database.rows.changes import LISTED_ROWS_MAX
+from adapters._database.write import repeats
+from adapters._database.write.tool import SQL_WRITE, SqlWrite
+from remit import Call, Write
+
+_Function = Callable[[Any], Awaitable[Any]]
+
+
+class SqlArguments(SqlWrite):
+    """Statements that run in one transaction, or one that runs in batches."""
+
+    in_batches: bool = Field(
+        default=False,
+        description="Run one UPDATE or DELETE in many short transactions. `rows` may then be 1% off. Not in a plan.",
+    )
+
+
+def _either(at_once: _Function, in_batches: _Function) -> _Function:
+    async def run(call: Call[SqlArguments, Database]) -> Any:
+        return await (in_batches if call.args.in_batches else at_once)(call)
+
+    return run
+
+
+def _with_batches(write: Write) -> Write:
+    assert write.undo is not None and write.dry_run is not None
+    undo = replace(
+        write.undo,
+        preview=_either(write.undo.preview, undo_page.preview),
+        apply=_either(write.undo.apply, lambda call: UndoJob(call).apply()),
+        lookup=_either(write.undo.lookup, lambda call: UndoJob(call).lookup()),
+    )
+    return replace(
+        write,
+        summary=(
+            f"{write.summary} Above {LISTED_ROWS_MAX:,} rows, one transaction cannot be undone: set `in_batches` "
+            "instead of splitting the work. That takes one approval, and can be undone."
+        ),
+        arguments=SqlArguments,
+        preview=_either(write.preview, page.preview),
+        dry_run=_either(write.dry_run, page.dry_run),
+        apply=_either(write.apply, lambda call: WriteJob(call).apply()),
+        lookup=_either(write.lookup, lambda call: WriteJob(call).lookup()),
+        undo=undo,
+        is_idempotent=lambda args: not args.in_batches and repeats.sets_constants(args.statements),
+    )
+
+
+SQL_TOOL: Final = _with_batches(SQL_WRITE)

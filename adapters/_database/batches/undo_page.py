@@ -1,0 +1,91 @@
+"""What the approver of an undo in batches sees."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import Any, Final, cast
+
+from adapters._database.batches.ledger import read_chunk, read_position
+from adapters._database.batches.page import NOT_ATOMIC, trigger_note
+from adapters._database.batches.restoring import judge
+from adapters._database.connection.client import Database
+from adapters._database.preview.masked_values import page_salt
+from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
+from adapters._database.preview.prediction import SAMPLE_ROWS
+from adapters._database.preview.reversibility import REVERSE
+from adapters._database.preview.undo_triggers import undo_triggers
+from adapters._database.review.labels import read_labels
+from adapters._database.review.listing import Part, list_changes
+from adapters._database.review.summary import rows
+from adapters._database.rows import display
+from adapters._database.rows.changes import Overlay, RowChange
+from adapters._database.rows.masking import remember_secrets
+from adapters._database.rows.source import RowSource, open_catalog
+from adapters._database.statement.clauses import Action
+from adapters._database.undo.reversal import reversed_changes
+from adapters._database.undo.transaction import learn_secrets, original_marker, require_record
+from remit import Call, Change, Preview, Rejected
+
+_LEFT: Final = (
+    "A row is left as it is if someone has since edited the values that the command wrote, or if it now conflicts "
+    "with other rows. That is decided batch by batch, and the result counts and lists those rows."
+)
+
+
+async def preview(call: Call[Any, Database]) -> Preview:
+    """Count what is left to restore, and show the first rows."""
+    catalog = await open_catalog(call.client)
+    async with call.client.writing() as session:
+        original = original_marker(session, call)
+        await require_record(original)
+        position = await read_position(original)
+        if not position.chunks:
+            raise Rejected("nothing_to_undo", "The database shows that the command has no rows left to restore.")
+        source = RowSource(session, catalog, sees_hidden=True)
+        chunk = await read_chunk(original, position.chunks)
+        migration = await chunk.migration(source)
+        end = chunk.size - position.undone
+        saved = await chunk.families(source, range(max(end - SAMPLE_ROWS, 0), end))
+        families = await judge(source, saved, position.bookkeeping)
+        own = [change for family in families for change in family.changes if not change.cause][:SAMPLE_ROWS]
+        sample = await reversed_changes(source, own)
+        kinds = [_turned(change) for family in saved for change in family]
+        triggers = (await undo_triggers(source, kinds)).triggers
+        salt = await page_salt(session, sample)
+    remember_secrets(source.dialect, ((each, row) for each in sample for row in (each.before, each.after)))
+    await learn_secrets(call.client, source, sample)
+    labels = await read_labels(call.client, catalog, source.dialect, sample, Overlay())
+    listed = list_changes([Part(as_stored(source.dialect, sample))], labels, is_proposal=False)
+    counts = Counter({_reversed_event(event): count for event, count in position.saved.items()})
+    rest = counts - Counter((change.table.label, change.action) for change in sample)
+    notes = [_LEFT, *trigger_note(triggers), *migration.renamed, *listed.notes]
+    notes += overwrite_notes(source.dialect, (change.table for change in kinds if change.before is None))
+    columns = {f"{each.table.label}.{name}" for each in kinds for name in each.written if name in each.table.visible}
+    return Preview(
+        replace(
+            listed,
+            changes=(*listed.changes, *(_counted(*event, count) for event, count in rest.items())),
+            summary=(f"Up to {rows(counts.total())} are restored as they were before the command.",),
+            notes=tuple(notes),
+            all_changes=(),
+            is_complete=not triggers,
+        ),
+        state={"rows": counts.total(), "lost": migration.lost, "assumed": migration.assumed, "salt": salt},
+        warning=f"{NOT_ATOMIC} {migration.warning}".strip(),
+        facts=display.facts(counts, columns, counts.total()),
+        in_batches=True,
+    )
+
+
+def _turned(change: RowChange) -> RowChange:
+    return replace(change, before=change.after, after=change.before, cause="")
+
+
+def _reversed_event(event: str) -> tuple[str, Action]:
+    action, _, label = event.partition(" ")
+    return label, REVERSE[cast("Action", action)]
+
+
+def _counted(label: str, action: Action, count: int) -> Change:
+    return Change(kind="row", name=f"{label}: {rows(count)} not shown", action=display.ACTIONS[action], count=count)

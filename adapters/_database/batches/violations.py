@@ -1,0 +1,112 @@
+"""Looks in all rows for what would stop a change halfway. In one transaction the database would just roll it back."""
+
+# ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Final
+
+from adapters._database.batches.survey import Survey
+from adapters._database.batches.target import Target
+from adapters._database.preview.derivation import Cell
+from adapters._database.preview.prediction import reached_condition
+from adapters._database.preview.row_tests import attempt, columns_in
+from adapters._database.review.summary import rows
+from adapters._database.rows.cascades import BLOCKING, Link
+from adapters._database.rows.dialect import Misfit
+from adapters._database.settings import quoted
+from remit import Rejected
+
+_LENGTH: Final = re.compile(r"(?:var)?char(?:acter)?(?: varying)?\((\d+)\)")
+_MAY_STOP: Final = "The change may stop halfway."
+
+
+async def find_violations(target: Target, cells: Sequence[Cell], found: Survey) -> list[str]:
+    """Raises Rejected for a certain violation, and returns a warning for each possible one."""
+    if target.action == "delete":
+        return [each async for each in _blocking_rows(target)]
+    warnings = []
+    may_be_corrected = any(trigger.may_set(name) for trigger in target.triggers for name in target.written)
+    async for problem, count in _invalid_rows(target, cells, found):
+        if count is None:
+            warnings.append(f"Remit could not test whether {problem}. {_MAY_STOP}")
+        elif count and may_be_corrected:
+            warnings.append(f"Unless a trigger corrects it, {problem} in {rows(count)}. {_MAY_STOP}")
+        elif count:
+            raise Rejected("constraint_violated", f"In {rows(count)} of {target.table.label}, {problem}.")
+    return warnings
+
+
+async def _invalid_rows(target: Target, cells: Sequence[Cell], found: Survey) -> AsyncIterator[tuple[str, int | None]]:
+    """Yield each possible problem with the number of rows that have it, or with None if that is not known."""
+    table = target.table
+    values = {name: target.column(name) for name in table.visible if name not in target.written}
+    for cell in (each for each in cells if each.column.name in found.figures):
+        column = cell.column
+        values[column.name] = target.source.dialect.assigned(cell.sql, column)
+        _require_in_range(target, cell, found)
+        if column.is_required:
+            yield f"{column.name} would be NULL", found.rows - int(found.figures[column.name]["values"])
+        if limit := _LENGTH.fullmatch(column.type):
+            length = {"n": f"char_length(rtrim(concat({cell.sql})))"}
+            yield f"{column.name} would be too long", await _count(target, length, ["n"], f"n > {limit[1]}")
+    for check in table.checks:
+        names = columns_in(target.source, table, check.condition)
+        if not set(names).isdisjoint(target.written):
+            count = await _count(target, values, names, f"NOT ({check.condition})") if check.is_testable else None
+            yield f"the constraint CHECK ({check.condition}) would fail", count
+    for key in (each for each in table.references if not set(each.columns).isdisjoint(target.written)):
+        parent = await target.source.table(key.parent)
+        own = [quoted(table.name, name) for name in key.columns]
+        join = " AND ".join(f"remit_parent.{quoted(a)} = {b}" for a, b in zip(key.parent_columns, own, strict=True))
+        given = " AND ".join(f"{each} IS NOT NULL" for each in own)
+        is_orphan = f"{given} AND NOT EXISTS (SELECT 1 FROM {parent.sql} AS remit_parent WHERE {join})"
+        count = None if parent.is_filtered else await _count(target, values, key.columns, is_orphan)
+        yield f"{', '.join(key.columns)} would refer to no row of {parent.label}", count
+
+
+def _require_in_range(target: Target, cell: Cell, found: Survey) -> None:
+    """Not every database refuses a number that is too large when it only reads it."""
+    figures = found.figures[cell.column.name]
+    for value in (figures.get("new min"), figures.get("new max")):
+        try:
+            if isinstance(value, str):
+                target.source.dialect.fitted(value, cell.column)
+        except Misfit as misfit:
+            name = f"{target.table.label}.{cell.column.name}"
+            raise Rejected("invalid_value", f"A value {misfit} for {name} ({cell.column.type}).") from None
+
+
+async def _count(target: Target, values: Mapping[str, str], names: Sequence[str], condition: str) -> int | None:
+    """Count the new rows that meet a condition on these columns."""
+    if not values.keys() >= set(names):
+        return None
+    named = ", ".join(f"remit_{index} AS {quoted(name)}" for index, name in enumerate(names))
+    new_rows = f"SELECT {named} FROM ({target.derivation.select_items([values[name] for name in names])}) AS remit_rows"
+    query = f"SELECT count(*) FROM ({new_rows}) AS {quoted(target.table.name)} WHERE {condition}"
+    result = await attempt(target.source, query)
+    return None if isinstance(result, Rejected) else int(result[0][0])
+
+
+async def _blocking_rows(target: Target) -> AsyncIterator[str]:
+    deleting = [(), *(path for path in target.paths if path[-1].action == "delete")]
+    cascaded = {link.child.root for link in target.links}
+    for path in deleting:
+        parent = path[-1].child if path else target.table
+        for key in (each for each in parent.referenced_by if each.on_delete in BLOCKING):
+            child = await target.source.table(key.child)
+            chain = (*path, Link(key, parent, child, is_deletion=True))
+            reference = f"refer to deleted rows of {parent.label} through ({', '.join(key.columns)})"
+            if not all(link.is_visible for link in chain):
+                yield f"Remit could not test whether rows of {child.label} {reference}. {_MAY_STOP}"
+                continue
+            referring = f"SELECT 1 AS one FROM {child.sql} WHERE {reached_condition(target.derivation, chain)} LIMIT 1"
+            if not await target.derivation.count_of(referring):
+                continue
+            if child.root not in cascaded and not any(each.may_write(child.name) for each in target.triggers):
+                raise Rejected(
+                    "constraint_violated", f"Rows of {child.label} {reference}. Delete or change them first."
+                )
+            yield f"Rows of {child.label} {reference}, and may not be removed in the same batch. {_MAY_STOP}"

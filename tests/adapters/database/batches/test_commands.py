@@ -1,0 +1,179 @@
+"""Changes in batches through the real gateway, journal and worker: stopping them, and what runs beside them."""
+
+import asyncio
+import contextlib
+from unittest.mock import patch
+
+import pytest
+
+from adapters._database.batches import pacing
+from adapters._database.batches.job import Job
+from tests.adapters.database.batches.running import INCREMENT, in_batches, items
+from tests.adapters.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
+from tests.adapters.database.test_write_cases import TOOL, home_for
+from tests.adapters.database.test_write_faults import lose_connection
+from tests.adapters.database.writing import arguments
+from tests.connectors import call, connected, message
+
+pytestmark = pytest.mark.slow
+ROWS = 80
+SIZE = pacing.FIRST_ROWS
+CHANGE = in_batches(INCREMENT, ROWS)
+
+
+@pytest.fixture(autouse=True)
+def equal_batches(monkeypatch):
+    monkeypatch.setattr(pacing, "ROWS_MAX", SIZE)
+    monkeypatch.setattr(pacing, "TARGET_S", 30)
+    monkeypatch.setattr(pacing, "LIMIT_S", 30)
+
+
+@contextlib.asynccontextmanager
+async def stock(db, folder):
+    db.sql(items(ROWS))
+    async with connected(await asyncio.to_thread(home_for, db, folder)) as agent:
+        yield agent
+
+
+@contextlib.asynccontextmanager
+async def during_batch(agent, status, number):
+    """Approve a command, and run the block while this batch has passed its fence."""
+    reached, released = asyncio.Event(), asyncio.Event()
+    apply = Job.apply
+
+    async def held(job):
+        made = job.call.progress.batches if job.call.progress else 0
+        if job.call.command_id == status["command_id"] and made == number - 1:
+            reached.set()
+            await released.wait()
+        return await apply(job)
+
+    with patch.object(Job, "apply", held):
+        await agent.desk.approve(status)
+        await asyncio.wait_for(reached.wait(), 60)
+        try:
+            yield
+        finally:
+            released.set()
+
+
+async def operator(agent, *words):
+    done = await agent.desk.asks(*words)
+    assert done.code == 0, done.stdout
+    return done.document
+
+
+async def status_when(agent, status, condition):
+    async with asyncio.timeout(60):
+        while True:
+            found = (await agent.desk.asks("status", status["command_id"])).document
+            if condition(found):
+                return found
+
+
+def total(db):
+    return db.sql("SELECT sum(n) FROM item")[0][0]
+
+
+async def test_one_approval_covers_all_batches_and_a_retry_is_a_duplicate(db, tmp_path):
+    async with stock(db, tmp_path) as agent:
+        waiting = await agent.propose(TOOL, CHANGE)
+        assert "It can be undone" in waiting["say_to_user"]
+        assert "not atomic" in await agent.page(waiting)
+        done = await agent.ended(await agent.approve(waiting))
+        assert (done["state"], total(db)) == ("SUCCESS", ROWS)
+        assert (await agent.propose(TOOL, CHANGE))["command_id"] == done["command_id"]
+        assert ((await agent.ended(await agent.undo(done)))["state"], total(db)) == ("SUCCESS", 0)
+        await operator(agent, "verify")
+
+
+@pytest.mark.parametrize("number", [1, 3])
+async def test_a_cancel_stops_a_change_and_its_undo_after_the_current_batch(lite, tmp_path, number):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE)
+        async with during_batch(agent, change, number):
+            await operator(agent, "cancel", change["command_id"], "--reason", "wrong")
+        stopped = await agent.ended(change)
+        assert (stopped["state"], stopped["error_code"], total(lite)) == ("PARTLY_DONE", "cancelled", number * SIZE)
+        assert f"{number * SIZE} of {ROWS} rows" in stopped["say_to_user"]
+        assert (await agent.propose(TOOL, CHANGE))["command_id"] == change["command_id"]
+
+        undo = await agent.propose_undo(stopped)
+        async with during_batch(agent, undo, 1):
+            await operator(agent, "cancel", undo["command_id"], "--reason", "not now")
+        undo = await agent.ended(undo)
+        if number > 1:
+            assert (undo["state"], total(lite)) == ("PARTLY_DONE", (number - 1) * SIZE)
+            assert not (await agent.ended(change)).get("undone_by")
+            undo = await agent.ended(await agent.undo(stopped))
+        assert (undo["state"], total(lite)) == ("SUCCESS", 0)
+
+
+@pytest.mark.parametrize("way", ["hold", "freeze"])
+async def test_a_pause_takes_effect_after_the_current_batch(lite, tmp_path, way):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE)
+        pause, resume = [("hold", change["command_id"]), ("resume", change["command_id"])]
+        if way == "freeze":
+            pause, resume = [("freeze", "on"), ("freeze", "off")]
+        async with during_batch(agent, change, 2):
+            await operator(agent, *pause, "--reason", "busy")
+        await status_when(agent, change, lambda now: now["state"] == "HELD" and f"{2 * SIZE} of" in now["say_to_user"])
+        assert total(lite) == 2 * SIZE
+        await operator(agent, *resume)
+        assert ((await agent.ended(change))["state"], total(lite)) == ("SUCCESS", ROWS)
+
+
+async def test_a_revocation_stops_the_change(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE)
+        async with during_batch(agent, change, 2):
+            await operator(agent, "revoke", "agent", "writer", "--reason", "leaked")
+        stopped = await status_when(agent, change, lambda now: now["done"])
+        assert (stopped["state"], stopped["error_code"], total(lite)) == ("PARTLY_DONE", "revoked", 2 * SIZE)
+
+
+@pytest.mark.parametrize(("row", "state", "done"), [(1, "FAILED", 0), (40, "PARTLY_DONE", 2 * SIZE)])
+async def test_a_refused_batch_ends_the_command_with_its_cause(lite, tmp_path, row, state, done):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, in_batches("UPDATE item SET n = nullif(1, other)", ROWS))
+        lite.sql(f"UPDATE item SET other = 1 WHERE id = {row}")
+        ended = await agent.ended(await agent.approve(change))
+        assert (ended["state"], ended["error_code"], total(lite)) == (state, "constraint_violated", done)
+        assert "item.n" in message(ended)
+
+
+@pytest.mark.parametrize("point", [BEFORE_COMMIT, AFTER_COMMIT])
+async def test_a_cancel_counts_a_batch_whose_response_was_lost(db, tmp_path, point):
+    async with stock(db, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE)
+        with contextlib.ExitStack() as faults:
+            async with during_batch(agent, change, 2):
+                await operator(agent, "cancel", change["command_id"], "--reason", "wrong")
+                sprung = faults.enter_context(fault_at(point, lose_connection))
+            stopped = await agent.ended(change)
+        assert (sprung, stopped["state"], total(db)) == ([point], "PARTLY_DONE", 2 * SIZE)
+        assert f"{2 * SIZE} of {ROWS} rows" in stopped["say_to_user"]
+
+
+async def test_small_changes_pass_a_running_one_and_large_ones_keep_their_order(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE)
+        async with during_batch(agent, change, 2):
+            doubling = await agent.propose(TOOL, in_batches("UPDATE item SET n = n * 2", ROWS))
+            await agent.desk.approve(doubling)
+            await status_when(agent, doubling, lambda now: now["state"] == "AWAITING_TURN")
+            small = await agent.run(TOOL, arguments("UPDATE item SET note = 'x' WHERE id = 70"))
+            assert (small["state"], total(lite)) == ("SUCCESS", SIZE)
+        assert (await agent.ended(doubling))["state"] == "SUCCESS"
+        assert lite.sql("SELECT DISTINCT n FROM item") == [(2,)]
+
+
+async def test_a_plan_cannot_hold_it_and_its_agent_cannot_keep_a_part(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        plan = await agent.plan(call(TOOL, **CHANGE), call(TOOL, **arguments("DELETE FROM item WHERE id = 1")))
+        assert (plan["state"], "batches_in_plan" in str(plan), total(lite)) == ("FAILED", True, 0)
+        change = await agent.propose(TOOL, CHANGE)
+        async with during_batch(agent, change, 2):
+            assert "A person can pause or cancel it" in str(await agent.propose_undo(change))
+        assert ((await agent.ended(change))["state"], total(lite)) == ("SUCCESS", ROWS)
