@@ -37,6 +37,8 @@ async def set_two_approvers(at: Installation, systems: Sequence[str], limit: Two
             document["team"]["two_approvers"] = {
                 name: each.model_dump(exclude_defaults=True) for name, each in sorted(limits.items())
             }
+        elif not document["team"]:  # tomlkit omits an empty table that had no header, so the edit would not verify
+            del document["team"]
 
     edit_config(at.config.home, edit_document)
     for name in names:

@@ -114,6 +114,13 @@ async def test_a_worker_refuses_one_approval_that_was_given_before_the_limit(tea
     assert (team.names(), team.names("crm")) == (["y", "y", "c"], ["x", "x", "x"])
 
 
+async def test_a_limit_can_be_removed_if_it_is_the_only_team_setting(team):
+    with editing(team.desk) as settings:
+        settings.pop("team", None)
+    await team.run("people", "two-approvers", "shop", "--deleted-rows", "100")
+    assert (await team.run("people", "two-approvers", "shop", "--off")).document == {"two_approvers": {}}
+
+
 async def test_the_command_refuses_bad_input_and_reports_a_loosening(team):
     for words, code in (
         (("nope", "--rows", "5"), "unknown_system"),
