@@ -4,6 +4,7 @@ import ast
 import inspect
 import json
 import sys
+import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from pathlib import Path
@@ -16,6 +17,7 @@ from execution.api import _undo
 from execution.api import compiler as intent_compiler
 from execution.core._calls.undo import CHANGED_SINCE
 from execution.views import _group_status, articles, causes
+from server._access import operation_errors
 from server.agent_api import errors
 from server.cli.help_text import parser_with_examples, walk_commands
 from server.cli.index import current_name
@@ -196,37 +198,53 @@ def cli() -> Iterator[str]:
             yield "\n".join(("```sh", *examples, "```"))
 
 
-def code_table(messages: Mapping[str, str]) -> str:
-    return table(("Code", "Message"), ((f"`{code}`", message) for code, message in sorted(messages.items())))
-
-
-def error_codes() -> Iterator[str]:
-    yield "# Error codes"
-    yield "Codes are stable; the wording of messages is not."
-    yield "## Refused tool calls"
-    yield code_table(errors._FIXES)
-    yield "A refused undo has [codes of its own](plans-and-undo.md#undo)."
-    yield (
-        "A wrapped tool can also refuse with `call_refused`, by a key of its "
-        "[profile](wrapping.md#refusals-and-warnings), or with [`mask_in_arguments`](wrapping.md#masked-credentials)."
-    )
-    yield "## Problems with an article"
-    yield "These appear in a status as `error_code`. Braces stand for the value at fault."
-    yield code_table(articles._PROBLEMS | articles._FAILURES)
-    yield "## Problems with a wrapped tool or your own intent"
-    yield "These appear in a status as `error_code`, as do the names of an intent's checks and its own codes."
+def source_messages() -> dict[str, Mapping[str, str]]:
+    """Return the messages that the product keeps in tables, by the section of error_codes.toml that shows them."""
     checks = {
         SCHEMA_CHANGED: loader._TOOL_CHANGED,
         wrapped_compiler.TURNED_OFF: wrapped_compiler._TURNED_OFF_MESSAGE,
         CHANGED: _current._MESSAGE,
         CHANGED_SINCE: _undo._CHANGED,
     }
-    yield code_table(intent_compiler._MESSAGES | MESSAGES | checks)
-    yield "## Problems with a call of a plan"
-    yield code_table(_group_status._CAUSES)
-    yield "## Errors from external systems"
-    yield "These appear as the `error_code` of a step."
-    yield code_table(causes._CAUSES)
+    refused_actions = {
+        code: f"{cause[0].upper()}{cause[1:]}. {fix}" for code, (cause, fix) in operation_errors._REFUSALS.items()
+    }
+    return {
+        "Refused tool calls": errors._FIXES,
+        "Plans and undos": _group_status._CAUSES,
+        "Problems with an article": articles._PROBLEMS | articles._FAILURES,
+        "Problems with a wrapped tool or your own intent": intent_compiler._MESSAGES | MESSAGES | checks,
+        "Errors from external systems": causes._CAUSES,
+        "Approvals and rulings": refused_actions,
+    }
+
+
+def code_table(messages: Mapping[str, str], explanations: Mapping[str, str]) -> str:
+    """Give each code its message and its explanation. Codes with the same text share a row."""
+    texts = dict(messages)
+    for codes, explanation in explanations.items():
+        for code in codes.split():
+            texts[code] = f"{texts.get(code, '')} {explanation}"
+    rows: dict[str, list[str]] = {}
+    for code, text in sorted(texts.items()):
+        rows.setdefault(text, []).append(f"`{code}`")
+    return table(("Code", "Meaning and what to do"), ((", ".join(codes), text) for text, codes in rows.items()))
+
+
+def error_codes() -> Iterator[str]:
+    yield "# Error codes"
+    yield (
+        "Codes are stable; the wording of messages is not. A code can be in several sections, and `*` stands for a "
+        "part that varies. Your own intents and external systems can add codes. Warnings about an article, and most "
+        "findings of `remit doctor`, `remit audit` and `remit intent test`, are explained where they are printed."
+    )
+    messages = source_messages()
+    explained = tomllib.loads(Path(__file__).with_name("error_codes.toml").read_text(encoding="utf-8"))
+    for title, explanations in explained.items():
+        yield f"## {title}"
+        if intro := explanations.pop("_intro", None):
+            yield intro
+        yield code_table(messages.get(title, {}), explanations)
 
 
 if __name__ == "__main__":
