@@ -1,42 +1,94 @@
-"""Takes the README's picture: a real proposal for a real PostgreSQL database, in the console. Needs `make services`."""
+"""Takes the pictures of the console in the README and the manual. Needs `make services`.
+
+Two example colleagues join a shared server for a real PostgreSQL database. Ann's agent proposes, and Ben approves.
+"""
 
 import asyncio
+import re
 import sys
 import tempfile
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.connectors import connected
-from tests.integration.plans.screens import phone
+from tests.desk import Desk
+from tests.e2e.test_team_guide import Laptop, finishes, succeeds
+from tests.integration.plans.screens import Phone
 from tests.repo.tree import ROOT
-from tests.server.wrapping.conftest import WrapDesk
 from tests.testbeds.postgres_cluster import private_postgres
+from tests.testbeds.shared_server import shared_server
 
-WIDTH, HEIGHT = 1100, 570
+WIDTH, HEIGHT = 1100, 600
 SHOP = """
 CREATE TABLE product (id INTEGER PRIMARY KEY, name TEXT NOT NULL, price NUMERIC(8, 2) NOT NULL);
 INSERT INTO product
 SELECT n, (ARRAY['Desk lamp', 'Oak shelf', 'Wool rug', 'Floor lamp', 'Side table'])[n % 5 + 1], 19 + n % 140
 FROM generate_series(1, 5000) n;
+CREATE TABLE customer (id INTEGER PRIMARY KEY, name TEXT NOT NULL, city TEXT, credit NUMERIC(8, 2) NOT NULL);
+INSERT INTO customer VALUES (41, 'Dara Quinn', 'Leeds', 0), (42, 'Chen Park', 'York', 0);
 """
 RISE = "UPDATE product SET price = CASE WHEN id IN (1207, 3310, 4488) THEN 0.01 ELSE round(price * 1.1, 2) END"
-PROPOSAL = {"title": "Raise all prices by 10%", "statements": [{"sql": RISE, "rows": 5000}]}
+CREDIT = "UPDATE customer SET credit = credit + 12.50 WHERE id = 41"
+MOVE = "UPDATE customer SET city = 'Bristol' WHERE id = 42"
 
 
-async def take(folder, url, picture):
-    desk = WrapDesk(folder / "home")
-    wrapped = await desk.asks("wrap", "shop", "--database", url, "--yes")
-    assert wrapped.code == 0, wrapped.stdout
-    async with connected(desk) as agent, phone(desk, folder / "profile") as window:
-        waiting = await agent.propose("shop_sql", PROPOSAL)
-        await window.resize(WIDTH, HEIGHT)
-        await window.first_screen(waiting)
-        assert await window.accessibility_faults() == []
+@contextmanager
+def colleagues(desk, folder):
+    with shared_server(desk.home, folder) as server, ExitStack() as stack:
+        laptops = {name: Laptop(folder / name, server, stack) for name in ("ann", "ben")}
+        for name, laptop in laptops.items():
+            invited = desk.remit("people", "invite", name, "--system", "shop", as_json=False).stdout
+            laptop.start_joining(f"{re.search('remit join .*', invited)[0]} --ca {server.certificate}")
+            assert desk.remit("people", "confirm", name, laptop.create_passkey()).code == 0
+            laptop.log_in()
+            laptop.connect()
+        yield laptops.values()
+
+
+async def take(desk, ann, ben, images):
+    window, url = Phone(ben.window), ben.server.url
+
+    async def propose(title, sql, rows=1):
+        call = {"arguments": {"title": title, "statements": [{"sql": sql, "rows": rows}]}}
+        command_id = re.search(r"cmd_\w+", await succeeds(agent, "propose_shop_sql", call))[0]
+        await desk.asks("watch", command_id)
+        return command_id
+
+    async def save(name):
         await window.run("document.documentElement.style.overflow = 'hidden'")
-        await window.picture(picture, WIDTH, HEIGHT)
+        await window.picture(images / name, WIDTH, HEIGHT)
+        assert await window.accessibility_faults() == []
+
+    async with ann.client() as agent:
+        rise = await propose("Raise all prices by 10%", RISE, rows=5000)
+        await window.open(f"{url}/approvals/{rise}")
+        await window.find(".decide button.main")
+        await save("console.png")
+
+        credit = await propose("Credit for a late parcel", CREDIT)
+        await propose("Correct Chen Park's city", MOVE)
+        await window.open(url)
+        await window.click("#loosened + button")  # clears the notices that the two have joined
+        await window.open(url)
+        await window.run(f"document.getElementById('peek-{credit}').open = true")
+        await save("console-inbox.png")
+
+        await window.open(f"{url}/approvals/{credit}")
+        await window.click(f'form[action="/approvals/{credit}"] button')
+        await finishes(agent, credit)
+        await window.open(f"{url}/commands/{credit}")
+        await save("console-timeline.png")
+
+
+def main(images):
+    with tempfile.TemporaryDirectory() as scratch, private_postgres() as postgres:
+        shop = postgres.create_database("shop")
+        postgres.sql(SHOP, "shop")
+        desk = Desk(Path(scratch) / "home")
+        wrapped = desk.remit("wrap", "shop", "--database", shop, "--yes")
+        assert wrapped.code == 0, wrapped.stdout
+        with colleagues(desk, Path(scratch)) as (ann, ben):
+            asyncio.run(take(desk, ann, ben, images))
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as scratch, private_postgres() as server:
-        shop = server.create_database("shop")
-        server.sql(SHOP, "shop")
-        asyncio.run(take(Path(scratch), shop, Path(sys.argv[1]) if sys.argv[1:] else ROOT / "docs/images/console.png"))
+    main(Path(sys.argv[1]) if sys.argv[1:] else ROOT / "docs/images")
