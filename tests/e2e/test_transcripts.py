@@ -24,6 +24,8 @@ def test_the_readme_transcript_publishes_only_the_article_of_its_token(terminal)
             replay.run(command.replace('"hello"', '"other"'), ["code: resource_not_granted"])
         if command.startswith("remit approve"):
             assert httpx.get(f"{site}/hello/", trust_env=False).status_code == 404
+        if "query_command_status" in command:
+            Desk(home.path).remit("watch", "hello", as_json=False)
         replay.run(command, shown)
     assert "Welcome!" in httpx.get(f"{site}/hello/", trust_env=False).text
     replay.server.stop()
