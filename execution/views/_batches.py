@@ -7,17 +7,33 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from execution.core._calls.batches import Progress, has_stopped_early, is_batch, progress_in, recorded_progress
+from execution.core._calls.batches import (
+    Progress,
+    has_stopped_early,
+    is_batch,
+    progress_in,
+    recorded_progress,
+    runs_in_batches,
+)
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import PARTLY_DONE
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import IN_DOUBT, Blocker, EffectClass, State
 from execution.proposal import CommandView, ProgressView
+from execution.store._commands.registry import load_saga
+from execution.store._objects.undone import undos_of
+from execution.store.connection import Connection
+from execution.views._read_back import was_stored_differently
 
 _MEASURED_BATCHES: Final = 20
 _GAP_MS_MAX: Final = 2_000
 """A longer time between two batches was a pause, and says nothing about the speed."""
+_STALLED_MS: Final = 60_000
 _POLL_S_MAX: Final = 30.0
+_ADVICE: Final = (
+    "Ask the user whether to undo it or to finish it. To finish it, propose a change of only the rest, because a "
+    "repeat would start again from the beginning."
+)
 _CAUSES: Final = {
     "cancelled": "It was cancelled.",
     "revoked": "Its authorization was revoked.",
@@ -26,12 +42,13 @@ _CAUSES: Final = {
 }
 
 
-def with_batch_status(view: CommandView, saga: SagaState) -> CommandView:
+def with_batch_status(view: CommandView, saga: SagaState, now_ms: int) -> CommandView:
     """Describe a write that has begun and has not made its last batch."""
     progress = recorded_progress(saga)
     if progress is None or (saga.root.is_terminal and not has_stopped_early(saga.root)):
         return view
-    is_moving = view.state == State.RUNNING and not (view.blockers or view.ending or progress.waiting_for)
+    is_stalled = now_ms - saga.attempts[-1].fenced_at_ms > _STALLED_MS
+    is_moving = view.state == State.RUNNING and not (is_stalled or view.blockers or view.ending or progress.waiting_for)
     shown = ProgressView(
         done=progress.done,
         total=max(progress.total, progress.done),
@@ -49,12 +66,27 @@ def with_batch_status(view: CommandView, saga: SagaState) -> CommandView:
     return replace(view, say_to_user=said.strip(), next_poll_after_s=poll_s)
 
 
+def with_partial_undos(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
+    """Say so if an undo in batches has reversed only a part of the command."""
+    if not saga.root.is_terminal or view.undoes or not runs_in_batches(saga):
+        return view
+    undos = [load_saga(conn, each.command_id) for each in undos_of(conn, saga.root)]
+    if view.undone_by:
+        partial = [undo for undo in undos if was_stored_differently(undo)]
+        sentence = "The undo {} did not restore everything, and its result says what it left."
+    else:
+        partial = [undo for undo in undos if (progress := recorded_progress(undo)) and progress.done]
+        sentence = "The undo {} has reversed a part of it."
+    said = [sentence.format(undo.root.command_id) for undo in partial]
+    return replace(view, live=False, warnings=(*view.warnings, *said)) if said else view
+
+
 def describe_count(progress: ProgressView) -> str:
     """Return text such as `12,000 of 274,000 rows`."""
     return f"{progress.done:,} of {progress.total:,} {progress.unit}"
 
 
-def describe_time_left(seconds: int) -> str:
+def _describe_time_left(seconds: int) -> str:
     """Return text such as `About 3 minutes are left.`"""
     if seconds < 100:
         return f"About {max(seconds, 2)} seconds are left."
@@ -72,9 +104,11 @@ def _activity(view: CommandView, progress: Progress, shown: ProgressView) -> str
         return "It stops after the current batch."
     if view.state == Blocker.HELD:
         return "It is paused by an operator."
-    if awaited := (view.waiting_for.what if view.waiting_for else progress.waiting_for):
-        return f"It is waiting for {awaited}."
-    return "" if shown.seconds_left is None else describe_time_left(shown.seconds_left)
+    if shown.seconds_left is not None:
+        return _describe_time_left(shown.seconds_left)
+    if progress.waiting_for and view.state == State.RUNNING:
+        return f"It is waiting for {progress.waiting_for}."
+    return f"It is waiting for {view.waiting_for.what}." if view.waiting_for else ""
 
 
 def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> CommandView:
@@ -82,7 +116,7 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
     cause = _CAUSES.get(code, f"The next batch failed with the error {code}, and was rolled back.")
     if code.startswith("rejected"):
         cause = "An approver rejected it."
-    remains = "What it has changed stays changed unless it is undone."
+    remains = "The finished batches stay in effect."
     if undoes(saga.root):
         remains = "Another undo of the same command continues from there."
     elif view.undone_by:
@@ -92,6 +126,7 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
         state=PARTLY_DONE,
         error_code=code,
         verified=None,
+        revision_advice=None if view.undoes or view.undone_by else _ADVICE,
         say_to_user=f"{view.name} stopped after {describe_count(shown)}. {cause} {remains}",
         steps=(*view.steps[:-1], replace(view.steps[-1], state=PARTLY_DONE)),
     )

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.catalog import StatusWording
+from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.tools import has_tool_error
 from execution.core._person import person_of
 from execution.core.command import SagaState
@@ -243,6 +244,8 @@ def describe_progress(saga: SagaState) -> str:
     """Say how far a command has got, for an operator whose action came too late."""
     if has_tool_error(saga):
         return "the tool was called and returned an error"
+    if has_stopped_early(saga.root):
+        return "it stopped after some of its batches"
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
     if pivot is not None and pivot.state is State.SUCCESS:
         at = f" at {format_timestamp(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""

@@ -52,7 +52,7 @@ from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views._batches import with_batch_status
+from execution.views._batches import with_batch_status, with_partial_undos
 from execution.views._change_requests import with_change_request
 from execution.views._connector_status import with_connector_status
 from execution.views._group_status import with_group_status
@@ -187,7 +187,8 @@ class StatusReader:
             return with_finished_undo(with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_connector_status(with_later_write(conn, view, saga), saga, self._catalog)
-        view = with_notices(with_batch_status(view, saga), saga)
+        view = with_batch_status(view, saga, self._clock.now_ms())
+        view = with_notices(with_partial_undos(conn, view, saga), saga)
         view = with_finished_undo(with_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))

@@ -19,6 +19,7 @@ MACHINERY: Final[frozenset[EventType]] = frozenset(
         Trigger.ENQUEUED,
         Trigger.CLAIMED,
         Trigger.STARTED,
+        Trigger.BATCH_ENDED,
         FactType.PLANNED,
         FactType.COMPENSATION_PLANNED,
         FactType.COMPENSATION_STATE,

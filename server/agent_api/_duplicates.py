@@ -28,7 +28,7 @@ def as_duplicate(
     else:
         opening = f"Nothing was done now: the same request was already made at {answer.original_at}."
     changes: dict[str, Any] = {"say_to_user": f"{opening} {answer.say_to_user}"}
-    if accepted.repeat_advice and view.done:
+    if accepted.repeat_advice and view.done and (view.undone_by or not view.progress):
         changes["to_repeat"] = accepted.repeat_advice
     is_old = view.done and now_ms - (view.answers.checked_at_ms or 0) > RETRY_MS
     if view.answers.diverged:

@@ -173,8 +173,9 @@ class CommandStatus(ResultWithMedia):
     proposed_by: str | None = None
     repeat_of: str | None = Field(default=None, description="the command that this one repeats")
     undone_by: str | None = None
-    # Only connectors' calls have it, so it stays out of the pinned schemas of the WordPress tools.
+    # Only connectors' calls have these, so they stay out of the pinned schemas of the WordPress tools.
     readiness: SkipJsonSchema[str | None] = None
+    progress: SkipJsonSchema[dict[str, Any] | None] = None
     approval: Approval
     waiting_for: WaitingFor | None = None
     answers: Answers
@@ -409,7 +410,7 @@ def _fix_advice(view: CommandView) -> str | None:
 
 def _repeat_advice(view: CommandView) -> str | None:
     """An identical proposal returns the finished command, so explain how to run it again."""
-    if not view.done or view.next_action == "fix_input":
+    if not view.done or view.next_action == "fix_input" or view.progress:
         return None
     if view.live or (view.verified is not None and not view.reports_live):
         return f"if the post was deleted, propose version {view.next_version}" if view.next_version else None
@@ -449,6 +450,7 @@ def full_status(view: CommandView) -> CommandStatus:
         repeat_of=view.repeat_of,
         undone_by=view.undone_by,
         readiness=view.readiness,
+        progress=asdict(view.progress) if view.progress else None,
         approval=_approval_result(view),
         waiting_for=_waiting_result(view),
         answers=_recovery_result(view),

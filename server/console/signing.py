@@ -67,7 +67,11 @@ OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
             means="Once the withdrawal is approved, the post becomes a draft. Pending versions are cancelled now.",
         ),
         OperatorVerb.CANCEL: ActionWording(
-            does="Cancel", means="The command stops, and its completed steps are rolled back."
+            does="Cancel",
+            means=(
+                "The command stops, and its completed steps are rolled back. "
+                "A change in batches keeps its finished batches until you undo it."
+            ),
         ),
         OperatorVerb.HOLD: ActionWording(
             does="Hold", means="The command makes no more writes until an operator resumes it."

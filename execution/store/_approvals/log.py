@@ -6,7 +6,9 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, case, func, select
 
+from execution.core._calls.batches import STOPPED_EARLY
 from execution.core._calls.tools import TOOL_ERROR
+from execution.core._plans.groups import PARTLY_DONE
 from execution.core.states import State
 from execution.store import schema
 from execution.store._approvals.attention import HAS_TOOL_ERROR
@@ -20,7 +22,11 @@ def decided_page(conn: Connection, tenant: str, *, since_ms: int, after: str) ->
     """Return the next requests after the approval ID `after`, each with the fields of its command."""
     request = (_A.approval_id, _A.root_id, _A.state, _A.content_hash, _A.requested_at_ms)
     command = (C.command_type, C.site, C.object_id, C.object_version, C.principal, C.params, C.error_code)
-    state = case(((C.state == State.SUCCESS.value) & HAS_TOOL_ERROR, TOOL_ERROR), else_=C.state)
+    state = case(
+        ((C.state == State.SUCCESS.value) & HAS_TOOL_ERROR, TOOL_ERROR),
+        (C.error_code == STOPPED_EARLY, PARTLY_DONE),
+        else_=C.state,
+    )
     wanted = (
         select(*request, _A.decided_at_ms, _A.decided_by, _A.reason, *command, C.capability_id)
         .add_columns(state.label("command_state"))

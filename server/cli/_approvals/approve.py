@@ -338,13 +338,22 @@ def cancel(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Cancel and undo a command before its point of no return."""
+    """Cancel and undo a command before its point of no return.
+
+    A change in batches stops after its current batch, and keeps the finished ones until you undo it.
+    """
+    from execution.core._calls.batches import runs_in_batches
+    from server._history.lookup import saga_of
 
     async def run_cancel(at: Installation) -> None:
         await sign_and_apply(acting_operator(at, operator, OperatorVerb.CANCEL), command, reason=reason)
+        saga = await saga_of(at, command)
+        effect = "Its completed steps will be rolled back."
+        if runs_in_batches(saga) and saga.attempts:
+            effect = f"It stops after its current batch. `remit status {command}` then says how far it got."
         Output(as_json).show(
             {"command_id": command, "cancelled": True},
-            text_line(f"Cancelled {command}. Its completed steps will be rolled back."),
+            text_line(f"Cancelled {command}. {effect}"),
         )
 
     with_installation(home, run_cancel, urgent=True)

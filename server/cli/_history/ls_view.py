@@ -16,6 +16,7 @@ from execution.core.states import Blocker, State
 from execution.store._approvals import pending
 from execution.store._objects.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
+from execution.views._batches import describe_count
 from execution.views.search import SearchCriteria, search
 from execution.views.titles import quoted_title
 from server._history.lookup import find_status
@@ -170,6 +171,8 @@ def _format_state(view: CommandView) -> str:
         return f"{view.state} until {format_timestamp(view.waiting_for.window_ends_ms)}"
     if view.undone_by:
         return f"{view.state}, undone"
+    if view.progress:
+        return f"{view.state} ({describe_count(view.progress)})"
     if view.done and view.ending in ("withdrawn", "rejected", "cancelled"):
         return f"{view.state}, {view.ending}"
     several = view.approval.progress if view.state == "AWAITING_APPROVAL" else None

@@ -382,6 +382,9 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
         return f"Run `remit approve {waiting}` or `remit reject {waiting}`."
     if view.group is not None and view.group.paused_at:
         return f"Run `remit why {view.group.paused_at}` for the call that the plan is waiting for."
+    if view.progress and view.done:
+        original = view.undoes or view.command_id
+        return "No action needed." if view.undone_by else f"To undo what is still changed, run `remit undo {original}`."
     if view.state == "PARTLY_DONE":
         return f"Finish the job with another plan, or undo the calls that ran: `remit undo {view.command_id}`."
     if view.waiting_for is None:

@@ -8,12 +8,17 @@ import pytest
 
 from adapters._database.batches import pacing
 from adapters._database.batches.job import Job
+from capabilities.keys import load_operator_key
+from server.app import open_installation
+from server.configuration.loader import load_config
+from server.console.app import console_app
 from tests.adapters.database.batches.running import INCREMENT, in_batches, items
 from tests.adapters.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
 from tests.adapters.database.test_write_cases import TOOL, home_for
 from tests.adapters.database.test_write_faults import lose_connection
 from tests.adapters.database.writing import arguments
 from tests.connectors import call, connected, message
+from tests.server.console.visitor import Visitor, text
 
 pytestmark = pytest.mark.slow
 ROWS = 80
@@ -104,7 +109,8 @@ async def test_a_cancel_stops_a_change_and_its_undo_after_the_current_batch(lite
         undo = await agent.ended(undo)
         if number > 1:
             assert (undo["state"], total(lite)) == ("PARTLY_DONE", (number - 1) * SIZE)
-            assert not (await agent.ended(change)).get("undone_by")
+            original = await agent.ended(change)
+            assert (original.get("undone_by"), undo["command_id"] in original["warnings"][0]) == (None, True)
             undo = await agent.ended(await agent.undo(stopped))
         assert (undo["state"], total(lite)) == ("SUCCESS", 0)
 
@@ -177,3 +183,25 @@ async def test_a_plan_cannot_hold_it_and_its_agent_cannot_keep_a_part(lite, tmp_
         async with during_batch(agent, change, 2):
             assert "A person can pause or cancel it" in str(await agent.propose_undo(change))
         assert ((await agent.ended(change))["state"], total(lite)) == ("SUCCESS", ROWS)
+
+
+async def test_the_agent_the_terminal_and_the_console_show_progress_and_the_console_cancels(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent, open_installation(load_config(agent.desk.home)) as at:
+        console = Visitor(console_app(at), f"http://remit.localhost:{at.config.settings.console.port}")
+        await console.logs_in(key=load_operator_key(next(agent.desk.home.glob("operators/*.pem"))))
+        change = await agent.propose(TOOL, CHANGE)
+        path = f"/commands/{change['command_id']}"
+        async with during_batch(agent, change, 3):
+            status = await agent.send("query_command_status", {"command_id": change["command_id"]})
+            assert status["progress"].pop("seconds_left") >= 0
+            assert status["progress"] == {"done": 2 * SIZE, "total": ROWS, "unit": "rows"}
+            page = await console.get(path)
+            terminal = (await agent.desk.asks("status", change["command_id"], as_json=False)).stdout
+            for shown in (status["say_to_user"], text(page), " ".join(terminal.split())):
+                assert f"{2 * SIZE} of {ROWS} rows. About" in shown
+            await console.does(page, "cancel", reason="wrong table")
+        await agent.ended(change)
+        assert total(lite) == 3 * SIZE
+        page = text(await console.get(path))
+        assert all(each in page for each in ("partly done", "Undo what ran", "wrong table", f"item {3 * SIZE}"))
+        await console.leaves()
