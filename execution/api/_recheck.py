@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from execution.api._compare import DIFF_FIELD
 from execution.api._write_checks import run_write_check
 from execution.core._calls.attachments import full_receipt, opened_receipt
@@ -69,17 +71,18 @@ async def _has_changed(env: WorkerContext, saga: SagaState, row: Command) -> boo
     if definition is None or not isinstance(gate := definition.part(row.command_type), CheckGate):
         return None
     plan, system = parse_params(saga.root.params)["plan"], throttle_name(definition, saga, row)
+    signed = full_receipt(saga, parse_receipt(row.receipt or ""))
     context = step_context(saga, definition, row.command_id, installation=env.installation, plan=plan)
     if system is not None:
         await env.pace.wait(system, tenant=f"reads of {row.tenant}", urgent=False)
     try:
-        found = await env.performer.check(gate, context)
+        found = await env.performer.check(gate, replace(context, previewed={gate.name: signed}))
     finally:
         if system is not None:
             env.pace.release(system)
     if not isinstance(found, Receipt):
         return None if isinstance(found, CannotTell) else True
-    return not _is_unchanged(full_receipt(saga, parse_receipt(row.receipt or "")), opened_receipt(found))
+    return not _is_unchanged(signed, opened_receipt(found))
 
 
 def _is_unchanged(signed: Receipt, found: Receipt) -> bool:

@@ -18,6 +18,8 @@ from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
 from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
+from execution.core._calls.check_fields import DIFFERENCE_FIELD
+from execution.core._decisions.apply import record_message
 from execution.core._plans.groups import (
     APPROVAL_SUFFIX,
     GroupLink,
@@ -32,6 +34,7 @@ from execution.core._plans.same_finding import covers_turn, is_provisional, repl
 from execution.core.command import Approval, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
+from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._group_preview import CHANGED, DIFF, NOTHING_READ, Preview
@@ -86,7 +89,7 @@ async def approve_by_group(
         if why is None:
             return await drive.commit(partial(_approve, evidence, request, record))
         if why == CHANGED:
-            return await drive.commit(partial(_end_call, "failed", CHANGED))
+            return await drive.commit(_end_changed_call)
     reason = f"The plan's approval does not cover this call: {why}."
     return await drive.commit(lambda draft: record(draft, replace(request, reason=reason)))
 
@@ -106,6 +109,14 @@ def _end_call(ending: str, code: str | None, draft: UnitOfWork) -> None:
     if draft.root.ending is None:
         draft.note(draft.root.command_id, FactType.CANCEL_REQUESTED, {"code": code or ending, "by": "plan"})
         draft.set(draft.root.command_id, ending=ending, error_code=code)
+
+
+def _end_changed_call(draft: UnitOfWork) -> None:
+    """Pass on what a connector says has changed since the plan's preview."""
+    for row in draft.saga.members:
+        data = full_receipt(draft.saga, parse_receipt(row.receipt)).data if row.receipt else {}
+        record_message(draft, row.command_id, CannotTell(code=CHANGED, message=str(data.get(DIFFERENCE_FIELD, ""))))
+    _end_call("failed", CHANGED, draft)
 
 
 def _approve(

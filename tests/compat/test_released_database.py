@@ -62,6 +62,9 @@ async def test_released_database_changes_finish_and_are_undone(release, db, tmp_
         "waiting update": arguments("UPDATE account SET balance = balance + 30 WHERE id = 2"),
         "waiting trigger": arguments("UPDATE note SET body = 'Grüße' WHERE id = 2"),
         "waiting decimal": arguments("UPDATE fee SET amount = amount + 1 WHERE id = 1"),  # signed with quotes
+        "waiting clock": arguments(
+            "UPDATE customer SET note = CASE WHEN CURRENT_DATE > '2020-01-01' THEN 'due' END WHERE id = 1"
+        ),
         "waiting pair": arguments("DELETE FROM customer WHERE id = 2", "INSERT INTO account VALUES (4, 6)"),
     }
     calls = {name: ("shop_sql", change) for name, change in changes.items()}
@@ -69,6 +72,7 @@ async def test_released_database_changes_finish_and_are_undone(release, db, tmp_
     async with upgraded(old, calls) as (agent, finished):
         assert db.sql("SELECT id, balance FROM account ORDER BY id") == [(1, 70), (2, 40), (3, 5), (4, 6)]
         assert db.sql("SELECT amount FROM fee") == [(8.5,)]
+        assert db.sql("SELECT note FROM customer") == [("due",)]
         assert db.sql("SELECT body FROM note ORDER BY id") == [("edited",), ("Grüße",), ("third",)]
         assert (db.sql("SELECT id FROM customer"), db.sql("SELECT id FROM message")) == ([(1,)], [])
         await undo_all(agent, finished)

@@ -90,4 +90,4 @@ def _compared_position(text: Fragment, index: int) -> int:
         index -= 1
         if text.at(index) == "and" and text.at(index - 2) == "between":
             index -= 2
-    return index
+    return index - 1 if text.at(index) == ")" else index  # as in `date(created_at)`

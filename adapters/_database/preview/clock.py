@@ -82,7 +82,7 @@ def reads_clock(text: Fragment) -> bool:
 
 def clock_reads(screened: Screened, moment: datetime = _ANY_MOMENT) -> list[ClockRead]:
     """Return the reads of the clock in a statement's conditions, in their order."""
-    return sorted(set(_reads(screened, moment)), key=lambda read: read.piece.tokens[0].start)
+    return sorted(_reads(screened, moment), key=lambda read: read.piece.tokens[0].start)
 
 
 def _reads(screened: Screened, moment: datetime) -> Iterator[ClockRead]:

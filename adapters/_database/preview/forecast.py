@@ -10,11 +10,13 @@ from typing import Final, Protocol
 
 from adapters._database.connection.client import Database
 from adapters._database.preview.announcements import announce
+from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
 from adapters._database.preview.deferred_keys import judge_deferred_keys
 from adapters._database.preview.masked_values import Unmasked, unmask
 from adapters._database.preview.overwritten_columns import overwrite_notes
-from adapters._database.preview.prediction import Effect, Mode, counted, predict
+from adapters._database.preview.pinning import Pinning
+from adapters._database.preview.prediction import Effect, Mode, counted
 from adapters._database.preview.reversibility import obstacles, suspected_deletions
 from adapters._database.preview.screening import screen
 from adapters._database.preview.time_limit import PREVIEW_S_MAX, TimeLimit
@@ -57,6 +59,10 @@ class Forecast:
     obstacles: Sequence[dict[Table, str]]
     unmasked: Unmasked
     undo: UndoTriggers
+
+    def rewound(self, baseline: Baseline) -> Forecast:
+        """Return it with the baseline's times in place of newer ones, to compare its state with an approval's."""
+        return replace(self, effects=[baseline.rewound(index, effect) for index, effect in enumerate(self.effects)])
 
     @property
     def is_reversible(self) -> bool:
@@ -116,10 +122,16 @@ def numbered(index: int, count: int) -> Iterator[None]:
 
 
 async def forecast(
-    database: Database, statements: Sequence[Requested], overlay: Overlay, *, for_page: bool = False
+    database: Database,
+    statements: Sequence[Requested],
+    overlay: Overlay,
+    *,
+    for_page: bool = False,
+    pinning: Pinning | None = None,
 ) -> Forecast:
     """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
     catalog = await open_catalog(database)
+    pinning = pinning or Pinning({}, {})
     earlier = overlay.copy()
     effects = []
     found = []
@@ -138,7 +150,8 @@ async def forecast(
                 if database.settings.mask_credentials:
                     refuse_mask(requested.sql)
                 async with checks.explaining_errors():
-                    effect = await predict(source, await screen(source, requested.sql), requested.rows, limit)
+                    screened = await screen(source, requested.sql)
+                    effect = await pinning.predict(source, screened, requested.rows, limit, index)
                 if database.settings.mask_credentials:
                     refuse_computed_mask(source.dialect, effect.changes)
                     remember_secrets(source.dialect, ((each, each.before) for each in effect.changes))
@@ -247,6 +260,8 @@ def _warnings(effect: Effect, subject: str) -> list[str]:
         )
     elif effect.mode is Mode.COUNTED:
         warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
+        if effect.action != "insert" and effect.table.visible_key:
+            warnings.append("If it is proposed by itself with `in_batches: true`, Remit keeps the rows for an undo.")
     if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
         warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
     return warnings

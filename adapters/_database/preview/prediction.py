@@ -37,6 +37,14 @@ class Mode(StrEnum):
     UNKNOWN = "unknown"
 
 
+class CountDiffers(Rejected):
+    """A statement changes another number of rows than its call says. `found` has those that were listed."""
+
+    def __init__(self, message: str, found: Sequence[RowChange]) -> None:
+        super().__init__(COUNT_DIFFERS, message)
+        self.found = found
+
+
 class SetDigest:
     """A digest of rows in any order."""
 
@@ -210,7 +218,7 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
         if len({change.id for change in direct}) < len(direct):
             message = f"The join matches a row of {derivation.table.label} twice, with different new values."
             raise Rejected("ambiguous_update", message)
-        await _require_count(derivation, len(direct), rows)
+        await _require_count(derivation, len(direct), rows, direct)
         cascade = await follow(source, direct)
     except (TooManyRows, Underivable):
         budget.rows, budget.chars = remaining
@@ -249,11 +257,11 @@ async def count_rows(derivation: Derivation, rows: int, limit: TimeLimit | None 
     effect.digest = digest.value
     effect.outcome = outcome.value
     if isinstance(derivation, SearchDerivation):
-        await _count_cascades(derivation, effect)
+        await count_cascades(derivation, effect)
     return effect
 
 
-async def _require_count(derivation: Derivation, found: int, rows: int) -> None:
+async def _require_count(derivation: Derivation, found: int, rows: int, listed: Sequence[RowChange] = ()) -> None:
     if found == rows:
         return
     if found > rows:
@@ -267,10 +275,10 @@ async def _require_count(derivation: Derivation, found: int, rows: int) -> None:
             f"(it matches {counted(found)} now, and could be shown if proposed after that one has run)"
         )
     hint = " Row security may hide rows." if derivation.table.has_row_security and found < rows else ""
-    raise Rejected(
-        COUNT_DIFFERS,
+    raise CountDiffers(
         f"It would {derivation.statement.action} {counted(found)} of {derivation.table.label}, but `rows` is {rows}. "
         f"Check its conditions with the query tool.{hint}",
+        listed,
     )
 
 
@@ -279,14 +287,15 @@ def counted(rows: int) -> str:
     return f"{rows} row{'' if rows == 1 else 's'}"
 
 
-async def _count_cascades(derivation: SearchDerivation, effect: Effect) -> None:
+async def count_cascades(derivation: SearchDerivation, effect: Effect) -> None:
+    """Have the database count the rows that foreign keys change, and add them to the effect."""
     source = derivation.source
     found, effect.has_exact_counts = await paths(source, effect.table, effect.action, effect.written)
     effect.links = list(dict.fromkeys(path[-1] for path in found))
     conditions = defaultdict(list)
     for path in found:
         if all(link.is_visible and not link.child.has_row_security for link in path):
-            conditions[path[-1].child, path[-1].action].append(_reached(derivation, path))
+            conditions[path[-1].child, path[-1].action].append(reached_condition(derivation, path))
         else:
             effect.has_exact_counts = False
     for (table, action), each in conditions.items():
@@ -300,12 +309,14 @@ def _relation(source: RowSource, table: Table) -> str:
     return f"({source.overlaid(table)}) AS t" if source.overlay.covers(table) else table.sql
 
 
-def _reached(derivation: SearchDerivation, path: Sequence[Link]) -> str:
+def reached_condition(derivation: SearchDerivation, path: Sequence[Link]) -> str:
     """Return the condition for the rows at the end of a chain of cascades."""
     key = path[-1].key
     if len(path) == 1:
         parents = derivation.select(key.parent_columns)
     else:
         relation = _relation(derivation.source, path[-1].parent)
-        parents = f"SELECT {column_list(key.parent_columns)} FROM {relation} WHERE {_reached(derivation, path[:-1])}"
+        parents = (
+            f"SELECT {column_list(key.parent_columns)} FROM {relation} WHERE {reached_condition(derivation, path[:-1])}"
+        )
     return f"({column_list(key.columns)}) IN ({parents})"

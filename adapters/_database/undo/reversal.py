@@ -15,6 +15,7 @@ from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChang
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.side_effects.attribution import Attribution
+from adapters._database.undo.newer_times import NewerTimes
 from adapters._database.undo.restorer import Restorer
 from adapters._database.undo.saved_rows import Saved, automatic_stamps, dependent_digest
 from remit import Rejected
@@ -24,6 +25,7 @@ from remit import Rejected
 class Reversal:
     """The changes that reverse each statement, last statement first, and all that they set off."""
 
+    newer: NewerTimes
     steps: list[list[RowChange]] = field(default_factory=list)
     cascades: list[Cascade] = field(default_factory=list)
     is_provisional: bool = False
@@ -41,12 +43,12 @@ class Reversal:
 
 async def plan_reversal(source: RowSource, saved: Saved, attribution: Attribution) -> Reversal:
     """Check the whole undo before any of it runs, and add it to the source's overlay."""
-    reversal = Reversal()
+    reversal = Reversal(NewerTimes(source.dialect, saved.bookkeeping))
     with without_hidden_values({change.table for change in saved.left}, source.session.settings.kind):
         for table, left in by_table(saved.left).items():
-            reversal.is_provisional |= not await _is_as_left(source, table, left, attribution)
+            reversal.is_provisional |= not await _is_as_left(source, table, left, attribution, reversal.newer)
         for step in reversed(saved.steps):
-            changes = await _reversed(source, step)
+            changes = reversal.newer.keeping(await reversed_changes(source, step))
             cascade = await _follow(source, saved, changes)
             source.overlay.apply(list(cascade.changes.values()), sees_hidden=True)
             with _as_unrestorable():
@@ -73,7 +75,9 @@ def _changed(source: RowSource, table: Table, row: Row, what: str) -> Rejected:
     return Rejected(CHANGED_SINCE, f"{display.row_name(source.dialect, table, row)} {what} after this command.")
 
 
-async def _is_as_left(source: RowSource, table: Table, left: Sequence[RowChange], attribution: Attribution) -> bool:
+async def _is_as_left(
+    source: RowSource, table: Table, left: Sequence[RowChange], attribution: Attribution, newer: NewerTimes
+) -> bool:
     """Raises Rejected after someone's change. Returns False if an earlier undo's trigger may yet put a row right."""
     current = await source.by_key(table, (change.row for change in left))
     own_keys = {change.id for change in left if change.after}
@@ -88,7 +92,7 @@ async def _is_as_left(source: RowSource, table: Table, left: Sequence[RowChange]
         if row is None or change.after is None:
             continue
         names = [name for name in change.after if not table.columns[name].is_generated]
-        edited = await attribution.edited(change, row, names)
+        edited = newer.other_edits(change, row, await attribution.edited(change, row, names))
         if change.before is None:
             edited += await _filled_columns(source, change, row)
         if source.overlay.is_disturbed(table) or all(isinstance(row[name], Unknown) for name in edited):
@@ -108,7 +112,8 @@ async def _filled_columns(source: RowSource, inserted: RowChange, row: Row) -> l
     return [column.name for column in filled if row[column.name] != defaults[column.name]]
 
 
-async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowChange]:
+async def reversed_changes(source: RowSource, step: Sequence[RowChange]) -> list[RowChange]:
+    """Return the changes that take the current rows back to their saved values."""
     changes = []
     for table, saved in by_table(step).items():
         current = await source.by_key(table, (change.after for change in saved if change.after))
@@ -116,7 +121,7 @@ async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowCha
             if change.after is None:
                 row = change.row
                 added = await source.defaults([each for name, each in table.columns.items() if name not in row])
-                _require_values(table, added)
+                require_values(table, added)
                 written = tuple(name for name in row if not table.columns[name].is_generated)
                 changes.append(RowChange(table, (object(),), None, {**row, **added}, written))
                 continue
@@ -130,7 +135,7 @@ async def _reversed(source: RowSource, step: Sequence[RowChange]) -> list[RowCha
     return changes
 
 
-def _require_values(table: Table, added: Row) -> None:
+def require_values(table: Table, added: Row) -> None:
     """Refuse to restore rows without a value for a newer column that needs one. A trigger may provide it."""
     for name, default in added.items():
         is_filled = any(trigger.may_set(name) for trigger in table.fired_by("insert"))

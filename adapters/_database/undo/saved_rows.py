@@ -27,6 +27,7 @@ class Saved:
         blocked_by: The tables in which such rows keep an inserted row from being deleted.
         side_effects: What triggers did. None if release 0.4.0 made the write, which did not measure that.
         migration: What has happened to the columns since. The rows have today's names.
+        bookkeeping: By table, the columns in which a newer time is no edit. Releases up to 0.5.0 recorded none.
     """
 
     steps: Sequence[Sequence[RowChange]]
@@ -35,6 +36,7 @@ class Saved:
     blocked_by: frozenset[str]
     side_effects: Sequence[TableEffect] | None
     migration: Migration
+    bookkeeping: Mapping[str, Sequence[str]]
 
 
 def dependent_digest(change: RowChange, former_names: Mapping[str, str]) -> str:
@@ -127,17 +129,19 @@ def _encode(changes: Iterable[RowChange]) -> list[Any]:
 async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     """Read the result of `save`. Raises Rejected if a table has another key, or nothing is left to restore."""
     document, migration = await migrate(source, document)
-    steps = [await _decode(source, step) for step in document["steps"]]
+    steps = [await decode_changes(source, step) for step in document["steps"]]
     steps = [[change for change in step if change.written or change.action != "update"] for step in steps]
     if migration.lost and not any(steps):
         raise Rejected(CHANGED_SINCE, f"{migration.loss} The command changed nothing else.")
-    left = await _decode(source, document["left"])
+    left = await decode_changes(source, document["left"])
     dependents = frozenset(document.get("dependents", ()))
     effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
-    return Saved(steps, left, dependents, frozenset(document.get("blocked_by", ())), effects, migration)
+    blocked_by = frozenset(document.get("blocked_by", ()))
+    return Saved(steps, left, dependents, blocked_by, effects, migration, document.get("bookkeeping", {}))
 
 
-async def _decode(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:
+async def decode_changes(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:
+    """Read one step of a document. Raises Rejected if one of its tables cannot be restored."""
     changes = []
     for schema, name, key, rows in groups:
         table = await source.table((schema, name))

@@ -40,8 +40,8 @@ async def preview(call: Call[Any, Database]) -> Preview:
     overlay = call.planned.get("undone", Overlay()).copy()
     planned_steps = call.planned.get("steps", ())
     async with call.client.writing(timeout_s(call.client)) as session:
-        original = _original_marker(session, call)
-        if (await _require_record(original)).is_undone:
+        original = original_marker(session, call)
+        if (await require_record(original)).is_undone:
             return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=display.facts((), (), 0))
         source = RowSource(session, catalog, overlay, sees_hidden=True)
         saved = await _load(source, original)
@@ -53,13 +53,13 @@ async def preview(call: Call[Any, Database]) -> Preview:
     call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
     changes = reversal.changes
     _remember_secrets(source, changes)
-    await _learn_secrets(call.client, source, changes)
+    await learn_secrets(call.client, source, changes)
     labels = await read_labels(call.client, catalog, source.dialect, changes, Overlay())
     parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
     listed = list_changes(parts, labels, is_proposal=False)
     notes = (*display.trigger_notes(triggers, is_undo=True), *report.undo_notes(source.dialect, effects))
     notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
-    notes += tuple(saved.migration.renamed)
+    notes += (*saved.migration.renamed, *reversal.newer.notes(saved.left))
     return Preview(
         replace(listed, is_complete=not triggers, notes=(*notes, *listed.notes)),
         state=original.key + salt + saved.migration.state_suffix,  # the marker fixes the rows and their values
@@ -73,7 +73,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
     )
 
 
-async def _learn_secrets(database: Database, source: RowSource, changes: Sequence[RowChange]) -> None:
+async def learn_secrets(database: Database, source: RowSource, changes: Sequence[RowChange]) -> None:
     """A restored value may be the copy of a secret in another row."""
     if database.settings.mask_credentials:
         async with database.reading() as session:
@@ -92,8 +92,8 @@ async def apply(call: Call[Any, Database]) -> Result:
     async with claimed(call) as (marker, earlier):
         if result := await _earlier_result(call, marker, earlier):
             return result
-        original = _original_marker(marker.session, call)
-        record = await _require_record(original, locks=True)
+        original = original_marker(marker.session, call)
+        record = await require_record(original, locks=True)
         if record.is_undone:
             return Result(call.key, data={"rows": 0}, notice=_ALREADY_UNDONE)
         document = await _restore(RowSource(marker.session, catalog, sees_hidden=True, locks=True), call, marker)
@@ -103,7 +103,7 @@ async def apply(call: Call[Any, Database]) -> Result:
 
 async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker) -> dict[str, Any]:
     """Write the rows without committing, and return the document for the undo's marker."""
-    original = _original_marker(source.session, call)
+    original = original_marker(source.session, call)
     saved = await _load(source, original)
     if not saved.migration.is_covered_by(str(call.approved)):
         raise Rejected(CHANGED_SINCE, "Columns were renamed or dropped after the approval. Ask for the undo again.")
@@ -135,7 +135,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
     if fields := left.wrong_fields(source.dialect, reversal.own_changes):
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-    return document | {"notice": f"{saved.migration.loss} {left.notice}".strip()}
+    return document | {"notice": " ".join(filter(None, [saved.migration.loss, reversal.newer.notice, left.notice]))}
 
 
 def _with_secret(marker: Marker, call: Call[Any, Database]) -> Marker:
@@ -154,18 +154,20 @@ async def _earlier_result(call: Call[Any, Database], marker: Marker, earlier: Re
     """Return the result of an earlier attempt. The marker may instead be that of a lost command's undo."""
     if earlier is None or not earlier.belongs_to(call):
         return None
-    original = await _original_marker(marker.session, call).record()
+    original = await original_marker(marker.session, call).record()
     if original is not None and not original.is_undone:
         return None
     return await _with_secret(marker, call).result(earlier)
 
 
-def _original_marker(session: Session, call: Call[Any, Database]) -> Marker:
+def original_marker(session: Session, call: Call[Any, Database]) -> Marker:
+    """Return the marker of the write that an undo reverses."""
     assert call.original is not None
     return Marker(session, call.original.key, call.original.saved, call.undo_key)
 
 
-async def _require_record(original: Marker, *, locks: bool = False) -> Record:
+async def require_record(original: Marker, *, locks: bool = False) -> Record:
+    """Return the record of that marker. Raises Rejected if it is missing."""
     record = await original.record(locks=locks)
     if record is None:
         raise Rejected("marker_missing", "The database has no marker of this write. It may have been restored since.")

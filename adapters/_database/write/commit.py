@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from adapters._database.connection.session import Session
+from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.derivation import Underivable
 from adapters._database.preview.forecast import Forecast, numbered
 from adapters._database.preview.prediction import (
@@ -30,6 +31,7 @@ from adapters._database.rows.changes import (
 from adapters._database.rows.display import row_name
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource, TooManyRows
+from adapters._database.rows.timestamps import is_newer
 from adapters._database.side_effects.counters import RowCounter
 from adapters._database.write.runner import StatementRunner
 from adapters._database.write.verification import (
@@ -45,10 +47,10 @@ def writer_source(session: Session, found: Forecast) -> RowSource:
     return RowSource(session, found.catalog, sees_hidden=True, locks=True, budget=Budget(chars=2 * LISTED_CHARS_MAX))
 
 
-async def run(source: RowSource, found: Forecast) -> list[list[RowChange]]:
+async def run(source: RowSource, found: Forecast, baseline: Baseline | None = None) -> list[list[RowChange]]:
     """Run the statements without committing, and return the changes of each that is listed. Raises Rejected."""
     counter = await RowCounter.start(source)
-    await _require_old_values(source, found.effects)
+    await _require_old_values(source, found.effects, baseline or Baseline(found.dialect, {}))
     tables = [table for effect in found.effects for table in effect.screened.mentioned.values()]
     tables += [*found.triggers.values(), *(table for effect in found.effects for table in by_table(effect.changes))]
     runner = StatementRunner.of(source.session.settings.kind)(source)
@@ -82,19 +84,22 @@ def _as_changed() -> Iterator[None]:
         raise Rejected(CHANGED, f"{NOT_APPROVED} {error.message}") from None
 
 
-async def _require_old_values(source: RowSource, effects: Sequence[Effect]) -> None:
+async def _require_old_values(source: RowSource, effects: Sequence[Effect], baseline: Baseline) -> None:
     """Lock the approved rows and compare them. It comes first, because triggers may change rows of later statements."""
     approved: defaultdict[Table, dict[RowId, Row]] = defaultdict(dict)
     compared: defaultdict[tuple[str, RowId], set[str]] = defaultdict(set)
+    exact: defaultdict[tuple[str, RowId], set[str]] = defaultdict(set)
     created: set[tuple[str, RowId]] = set()
     first: dict[tuple[str, RowId], Row] = {}
-    for effect in (each for each in effects if each.mode is Mode.LISTED):
-        keyed = [change for change in effect.changes if change.table.visible_key]
+    for index, effect in enumerate(effects):
+        keyed = [change for change in effect.changes if effect.mode is Mode.LISTED and change.table.visible_key]
+        movable = {table: baseline.columns(index, table) for table in by_table(keyed)}
         for change in keyed:
             place = (change.table.root, change.id)
             if change.before and place not in created and known(pick(change.before, change.table.visible_key)):
                 approved[change.table][change.id] = first.setdefault(place, change.before)
                 compared[place].update(compared_columns(change))
+                exact[place].update(set(compared_columns(change)).difference(movable[change.table]))
         for change in keyed:
             if change.after and change.alters(change.table.visible_key):
                 created.add((change.table.root, pick(change.after, change.table.visible_key)))
@@ -104,10 +109,17 @@ async def _require_old_values(source: RowSource, effects: Sequence[Effect]) -> N
         for match in await replace(source, sees_hidden=False).matching(table, table.visible_key, searched):
             current[match.id].append(match.row)  # inheriting tables can repeat a key
         for row_id, row in rows.items():
-            columns = compared[table.root, row_id]
-            if not any(pick(each, columns) == pick(row, columns) for each in current[row_id]):
+            columns = exact[table.root, row_id]
+            times = compared[table.root, row_id] - columns
+            same = (each for each in current[row_id] if pick(each, columns) == pick(row, columns))
+            if not any(_has_same_or_newer(source, table, times, row, each) for each in same):
                 name = row_name(source.dialect, table, row)
                 raise Rejected(CHANGED, f"{name} was changed after the approval. Nothing was written.")
+
+
+def _has_same_or_newer(source: RowSource, table: Table, times: set[str], old: Row, new: Row) -> bool:
+    moved = (name for name in times if old[name] != new[name])
+    return all(is_newer(source.dialect, table.columns[name], old[name], new[name]) for name in moved)
 
 
 async def _require_no_other_changes(counter: RowCounter, found: Forecast) -> None:

@@ -12,9 +12,11 @@ from pydantic import BaseModel, ConfigDict, Field
 from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
+from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
 from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked
+from adapters._database.preview.pinning import Pinning
 from adapters._database.preview.plan_state import for_plans
 from adapters._database.preview.prediction import Mode
 from adapters._database.preview.time_limit import explaining_timeout
@@ -28,6 +30,7 @@ from adapters._database.side_effects.observer import Observer
 from adapters._database.statement.clauses import Action
 from adapters._database.undo import saved_rows
 from adapters._database.undo import transaction as undo
+from adapters._database.undo.newer_times import movable_columns
 from adapters._database.undo.rehearsal import NotUndoable, require_undoable
 from adapters._database.write import commit, new_keys, repeats
 from adapters._database.write.verification import (
@@ -70,24 +73,27 @@ class SqlFacts(BaseModel):
     rows: int
 
 
-async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database]) -> tuple[Forecast, Overlay]:
+async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database], pinning: Pinning) -> tuple[Forecast, Overlay]:
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
     earlier = call.planned.get("written", Overlay())
     overlay = earlier.copy()
     with explaining_timeout(preview_timeout_s(call.client)):
-        found = await forecast(call.client, call.args.statements, overlay, for_page=True)
+        found = await forecast(call.client, call.args.statements, overlay, for_page=True, pinning=pinning)
     call.planned["written"] = overlay
     return found, earlier
 
 
 async def _preview(call: Call[SqlWrite, Database]) -> Preview:
-    found, earlier = await _forecast_after_earlier_calls(call)
+    pinning = Pinning(call.memo, call.planned)
+    current, earlier = await _forecast_after_earlier_calls(call, pinning)
+    found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
-        with_findings = await learned.with_findings(session, found)
+        with_findings = await learned.with_findings(session, current)
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
     shown = replace(
         await describe(call.client, with_findings, earlier), state=found.signed_state, former_state=found.state
     )
+    shown = _with_memo(shown, found, pinning)
     if former := await former_forecast(call.client, call.args.statements, earlier, call.planned["written"]):
         shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
@@ -97,9 +103,26 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix, warning=warning)
 
 
+def _baseline(call: Call[SqlWrite, Database], found: Forecast) -> Baseline:
+    return Baseline(found.dialect, call.memo or {})
+
+
+def _with_memo(shown: Preview, found: Forecast, pinning: Pinning) -> Preview:
+    """Add what later previews need, and what has changed since the first."""
+    if not pinning.is_active:
+        return shown
+    baseline = Baseline.of(found.dialect, found.effects)
+    return replace(
+        shown,
+        changes=replace(shown.changes, notes=(*shown.changes.notes, *baseline.notes(found.effects))),
+        memo={**baseline.memo, **pinning.kept},
+        difference=Baseline(found.dialect, pinning.memo).difference(baseline),
+    )
+
+
 async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
     """Return the page's content for an agent, which is without the real values of masked columns."""
-    found, earlier = await _forecast_after_earlier_calls(call)
+    found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned))
     async with call.client.reading_markers() as session:
         found = await learned.with_findings(session, found)
     return await describe(call.client, replace(found, unmasked=Unmasked(found.effects)), earlier)
@@ -140,7 +163,7 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
 async def _forecast_for_write(call: Call[SqlWrite, Database]) -> Forecast:
     """Return today's forecast, or the former one if that is what was approved."""
     overlay = Overlay()
-    found = await forecast(call.client, call.args.statements, overlay)
+    found = await forecast(call.client, call.args.statements, overlay, pinning=Pinning(call.memo, {}))
     former = await former_forecast(call.client, call.args.statements, Overlay(), overlay)
     return former if former and former.state == call.approved else found
 
@@ -150,8 +173,11 @@ def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected
     if isinstance(found, Rejected):
         raise found if found.code == "timeout" else Rejected(CHANGED, found.message)
     suffix = lost.state_suffix if lost else ""
-    if call.approved not in (found.signed_state + suffix, found.state + suffix):
-        raise Rejected(CHANGED, "The rows were changed after the approval. Nothing was written.")
+    baseline = _baseline(call, found)
+    rewound = found.rewound(baseline)
+    if call.approved not in (rewound.signed_state + suffix, rewound.state + suffix):
+        difference = baseline.difference(Baseline.of(found.dialect, rewound.effects))
+        raise Rejected(CHANGED, f"The rows were changed after the approval. Nothing was written. {difference}".strip())
     return found
 
 
@@ -159,13 +185,15 @@ async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast
     source = commit.writer_source(marker.session, found)
     is_listed = all(effect.mode is Mode.LISTED for effect in found.effects)
     observer = await Observer.start(source, call.client, _changed_tables(found), keeps_rows=is_listed)
-    steps = await commit.run(source, found)
+    steps = await commit.run(source, found, _baseline(call, found))
     listed = [change for step in steps for change in step]
     unlisted = _unlisted_rows(found)
     effects = await observer.side_effects(listed, unlisted)
     document: dict[str, Any] = {}
     if found.is_reversible and call.is_undoable:
         document = await saved_rows.save(source, steps) | {"side_effects": encode(effects)}
+        statements = (effect.screened.statement for effect in found.effects)
+        document["bookkeeping"] = movable_columns(found.dialect, zip(statements, steps, strict=True))
         named = found.triggers | found.undo.triggers
         await require_undoable(observer, marker, document, listed, unlisted, effects, named)
     document |= {"output": _output(found, steps), "sets": repeats.digest(found)}

@@ -82,7 +82,7 @@ class Proposed:
         """Return the call as the engine sends it after the approval."""
         saved = self.call.saved or (self.operation.save and self.operation.save(self.call))
         self.call = replace(self.call, approved=self.preview.state, saved=saved, planned={})
-        self.call = replace(self.call, is_undoable=not self.irreversible)
+        self.call = replace(self.call, is_undoable=not self.irreversible, memo=self.preview.memo)
         return self.call
 
     async def apply(self):
