@@ -45,9 +45,13 @@ def test_every_state_is_reachable_and_can_reach_a_terminal_state() -> None:
     assert all(reachable(state) & TERMINAL for state in State)
 
 
-def test_terminal_states_are_final_except_failed_to_review_or_compensation() -> None:
+def test_terminal_states_are_final_except_failed_to_review_compensation_or_its_earlier_batches() -> None:
     assert TRANSITIONS[State.SUCCESS] == TRANSITIONS[State.COMPENSATED] == {}
-    assert set(TRANSITIONS[State.FAILED].values()) == {State.NEEDS_REVIEW, State.COMPENSATING}
+    assert dict(TRANSITIONS[State.FAILED]) == {
+        Trigger.PERSON_NEEDED: State.NEEDS_REVIEW,
+        Trigger.UNWIND_STARTED: State.COMPENSATING,
+        Trigger.STOPPED_EARLY: State.SUCCESS,
+    }
 
 
 def test_running_exits_only_on_an_attempt_outcome_or_new_incarnation() -> None:
@@ -57,6 +61,7 @@ def test_running_exits_only_on_an_attempt_outcome_or_new_incarnation() -> None:
         Trigger.REFUSED: State.FAILED,
         Trigger.VERSION_DIFFERS: State.CONFLICT,
         Trigger.OUTCOME_LOST: State.OUTCOME_UNKNOWN,
+        Trigger.BATCH_ENDED: State.QUEUED,
         Trigger.INCARNATION_CHANGED: State.OUTCOME_UNKNOWN,
     }
 
@@ -74,6 +79,7 @@ def test_reconciling_has_exactly_the_expected_transitions() -> None:
         Trigger.FOUND_FOREIGN: State.CONFLICT,
         Trigger.VERSION_DIFFERS: State.CONFLICT,
         Trigger.STILL_UNKNOWN: State.OUTCOME_UNKNOWN,
+        Trigger.BATCH_ENDED: State.QUEUED,
         Trigger.PERSON_NEEDED: State.NEEDS_REVIEW,
         Trigger.INCARNATION_CHANGED: State.OUTCOME_UNKNOWN,
     }
