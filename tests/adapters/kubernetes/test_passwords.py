@@ -7,6 +7,7 @@ import json
 import pytest
 
 from adapters._kubernetes.objects.changed_passwords import NEW_VALUE_MASK, like_saved
+from adapters._kubernetes.objects.content import LAST_APPLIED
 from adapters._kubernetes.objects.passwords import mask_rows, mask_text, mask_value
 from execution.api.redaction import CREDENTIAL_MASK
 from tests.adapters.kubernetes.custom_kinds import create_custom
@@ -14,6 +15,7 @@ from tests.adapters.kubernetes.shop import TOOLS, config_map, containers, deploy
 from tests.adapters.kubernetes.test_on_call import WEB, serve_log
 from tests.adapters.kubernetes.test_previews import refusal
 from tests.connectors import call, connected
+from tests.leaks import files_with
 from tests.services import wait_until
 
 PASSWORD = {"name": "DB_PASSWORD", "value": "canary"}
@@ -175,3 +177,34 @@ async def test_pages_name_a_secret_without_its_value_and_the_undo_restores_it(sh
     assert shop.data() == {"password": "canary"}
     assert ["data.password" in page and NEW_VALUE_MASK in page for page in pages] == [True, True]
     assert "canary" not in json.dumps([planned, done, undone, pages])
+    assert [file.name for file in desk.home.glob("*.db*") if b"canary" in file.read_bytes()] == []
+
+
+async def test_after_a_change_and_its_undo_the_old_secret_is_in_no_file_of_the_home(shop, tmp_path, limited_token):
+    secret = "the-0ld-passw0rd"
+    data = {"app.conf": f"workers = 2\npassword = {secret}\n"}
+    container = {"env": [PASSWORD | {"value": secret}], "args": ["--token", secret]}
+    for body in (config_map(**data), deployment(replicas=0, **container)):
+        body["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(body)}
+        shop.create(body)
+    shop.create(config_map("plain", workers="2"))
+    desk = shop.home(tmp_path / "home", limited_token, mask_credentials=True)
+    calls = [
+        ("prod_patch", {"kind": "cm", "name": "settings", "patch": {"data": {"app.conf": "password = an0ther-one"}}}),
+        ("prod_patch", WEB | {"patch": containers({"name": "web", "env": [PASSWORD]})}),
+        ("prod_delete", WEB),
+    ]
+    async with connected(desk) as agent:
+        await agent.run("prod_patch", {"kind": "cm", "name": "plain", "patch": {"data": {"workers": "3"}}})
+        assert files_with('"ciphertext"', desk.home) == []
+        for tool, arguments in calls:
+            done = await agent.run(tool, arguments)
+            page = await agent.page(waiting := await agent.propose_undo(done))
+            undone = await agent.approve(waiting)
+            assert [each["state"] for each in (done, undone)] == ["SUCCESS"] * 2
+            assert (shop.data(), {key: shop.container()[key] for key in container}) == (data, container)
+            assert secret not in json.dumps([done, page, undone])
+        await desk.asks("backup", str(tmp_path / "all.tar.gz"))
+        assert "all.tar.gz" in files_with('"ciphertext"', tmp_path)
+        assert files_with(secret, tmp_path) == []
+    assert files_with(secret, tmp_path) == []
