@@ -28,11 +28,11 @@ def output_of(*command, **options):
     return done.stdout
 
 
-def release_source(folder):
-    """Return the tree of the last release, extracted from git history."""
-    source = folder / RELEASE
+def release_source(folder, commit=RELEASE):
+    """Return the tree of a release, extracted from git history."""
+    source = folder / commit
     if not source.exists():
-        archive = output_of("git", "archive", f"--prefix={RELEASE}/", RELEASE, cwd=ROOT)
+        archive = output_of("git", "archive", f"--prefix={commit}/", commit, cwd=ROOT)
         output_of("tar", "-x", input=archive, cwd=folder)
     return source
 
