@@ -59,7 +59,6 @@ def deployed(home, tmp_path):
     settings = tomllib.loads(file.read_text()) | {"console": {"port": 0}, "token_endpoint": {"port": 0}}
     for name, keys in tomllib.loads(shown("toml", "[connectors]").replace("https://remit.example.org", origin)).items():
         settings.setdefault(name, {}).update(keys)
-    settings["gateway"] |= {"issuer": origin, "audience": f"{origin}/mcp"}
     file.write_text(tomlkit.dumps(settings))
     server = shown("nginx", "server").removesuffix("}\n") + shown("nginx", "location") + "}\n"
     with ExitStack() as stack:
