@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -13,6 +14,7 @@ from adapters._database import markers
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.baseline import Baseline
+from adapters._database.preview.earlier_calls import after_earlier_calls
 from adapters._database.preview.forecast import TRANSACTION_S_MAX, Forecast, describe, forecast, preview_timeout_s
 from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked
@@ -75,12 +77,9 @@ class SqlFacts(BaseModel):
 
 async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database], pinning: Pinning) -> tuple[Forecast, Overlay]:
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
-    earlier = call.planned.get("written", Overlay())
-    overlay = earlier.copy()
+    predict = partial(forecast, call.client, call.args.statements, for_page=True, pinning=pinning)
     with explaining_timeout(preview_timeout_s(call.client)):
-        found = await forecast(call.client, call.args.statements, overlay, for_page=True, pinning=pinning)
-    call.planned["written"] = overlay
-    return found, earlier
+        return await after_earlier_calls(call.planned, call.args.statements, predict, compares_ranges=pinning.is_active)
 
 
 async def _preview(call: Call[SqlWrite, Database]) -> Preview:
