@@ -89,7 +89,7 @@ async def approve_by_group(
         if why is None:
             return await drive.commit(partial(_approve, evidence, request, record))
         if why == CHANGED:
-            return await drive.commit(_end_changed_call)
+            return await drive.commit(partial(_end_changed_call, request.command_id))
     reason = f"The plan's approval does not cover this call: {why}."
     return await drive.commit(lambda draft: record(draft, replace(request, reason=reason)))
 
@@ -111,11 +111,12 @@ def _end_call(ending: str, code: str | None, draft: UnitOfWork) -> None:
         draft.set(draft.root.command_id, ending=ending, error_code=code)
 
 
-def _end_changed_call(draft: UnitOfWork) -> None:
+def _end_changed_call(gate_id: str, draft: UnitOfWork) -> None:
     """Pass on what a connector says has changed since the plan's preview."""
     for row in draft.saga.members:
         data = full_receipt(draft.saga, parse_receipt(row.receipt)).data if row.receipt else {}
-        record_message(draft, row.command_id, CannotTell(code=CHANGED, message=str(data.get(DIFFERENCE_FIELD, ""))))
+        if difference := data.get(DIFFERENCE_FIELD):
+            record_message(draft, gate_id, CannotTell(code=CHANGED, message=str(difference)), of_write=True)
     _end_call("failed", CHANGED, draft)
 
 

@@ -8,6 +8,7 @@ from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, numbers
 from tests.connectors import call, connected, message
+from tests.sampling import sampled
 from tests.server.wrapping.conftest import WrapDesk
 
 OLD = "'2020-01-01 00:00:00'"
@@ -186,14 +187,14 @@ async def test_a_row_that_changes_between_a_plans_calls_is_named(lite, tmp_path,
     async with await members(lite, tmp_path) as agent:
         waiting = await agent.plan(*(call("shop_sql", **change(sql)) for sql in ("DELETE FROM device", UPDATE)))
         failed = await agent.approve(waiting)
-    assert "in the preview: member 2" in str(failed)
+    assert "in the preview: member 2" in message(failed)
     assert lite.sql("SELECT id FROM device") == [(7,)]
 
 
 @on_all_databases
 async def test_a_trigger_that_stamps_the_row_stops_neither_the_write_nor_the_undo(db):
     if db.is_sqlite:
-        touch = "UPDATE member SET updated_at = strftime('%Y-%m-%d %H:%M:%f') WHERE id = NEW.id"
+        touch = "UPDATE member SET updated_at = strftime('%Y-%m-%d %H:%M:%f', 'now') WHERE id = NEW.id"
         trigger = f"CREATE TRIGGER touch AFTER UPDATE ON member BEGIN {touch}; END"
     elif db.is_mysql:
         trigger = "CREATE TRIGGER touch BEFORE UPDATE ON member FOR EACH ROW SET NEW.updated_at = NOW(6)"
@@ -211,11 +212,12 @@ async def test_a_trigger_that_stamps_the_row_stops_neither_the_write_nor_the_und
 
 
 @pytest.mark.services
-async def test_the_most_rows_that_are_listed_may_all_be_touched(pg, tmp_path):
+async def test_many_rows_may_all_be_touched(pg, tmp_path):
+    rows = sampled(1_000, full=20_000)
     async with await members(pg, tmp_path) as agent:
         time = "now() - random() * interval '1 year'"
-        pg.sql(f"{numbers(20_000)} INSERT INTO member SELECT i + 2, 'x', {time}, {time} FROM n")
-        waiting = await agent.propose("shop_sql", change("DELETE FROM member WHERE id > 2", 20_000))
+        pg.sql(f"{numbers(rows)} INSERT INTO member SELECT i + 2, 'x', {time}, {time} FROM n")
+        waiting = await agent.propose("shop_sql", change("DELETE FROM member WHERE id > 2", rows))
         pg.sql("UPDATE member SET last_seen_at = now()")
         assert (await agent.approve(waiting))["state"] == "SUCCESS"
     assert emails(pg, "id > 0") == ["a", "b"]
