@@ -26,6 +26,8 @@ WHERE prokind = 'f' AND {USER_SCHEMAS} AND proname = {_NAMES}
 class PostgresqlSecretSources(SecretSources):
     """Every login can read the code of views and functions."""
 
+    checksum = 'sum(pg_catalog.hashtextextended({} COLLATE "C", 0))'
+
     async def relations(self, names: Collection[str] | None) -> Relations:
         """Describe whatever has one of these names, or else all tables."""
         if names is None:

@@ -58,10 +58,12 @@ class SecretSources(Part):
 
     Attributes:
         as_text: The expression for a value of any type as text.
+        checksum: The aggregate that changes with any of a column's texts, if the database has a fast one.
     """
 
     module = "secret_sources"
     as_text: ClassVar[str] = "CAST({} AS text)"
+    checksum: ClassVar[str | None] = None
 
     def __init__(self, session: Session) -> None:
         self.session = session
@@ -87,6 +89,7 @@ class SecretFinder:
         self._postponed: set[TableName] = set()
         self._judged: dict[int, tuple[str, ...]] = {}
         self._settings_digests: dict[TableName, int] = {}
+        self._last_documents: dict[TableName, tuple[list[Row], list[str]]] = {}
 
     def masker(self, known: KnownSecrets) -> Masker | None:
         """Return the masker for one statement's secrets, or None if masking is turned off."""
@@ -116,6 +119,7 @@ class SecretFinder:
             self._types = (await sources.relations(self._settings_tables)).types if self._settings_tables else {}
             self._columns.clear()
             self._postponed.clear()
+            self._last_documents.clear()
             self._described_at = now
 
     def _returns_whole_values(self, sql: str) -> bool:
@@ -160,9 +164,18 @@ class SecretFinder:
         included = set(map(str.lower, self.settings.include))
         others = [name for name in columns if name not in pairs and ".".join((*table, name)).lower() not in included]
         if others:
-            rows = await _first_rows(sources, table, others, only_documents=True)
-            found += self._secrets_in((text, "") for row in rows for text in row[:-1])
+            found += await self._secrets_in_documents(sources, table, others)
         return found
+
+    async def _secrets_in_documents(self, sources: SecretSources, table: TableName, columns: list[str]) -> list[str]:
+        """The first rows of a table rarely change between two statements, so they are fetched only if they did."""
+        checksum = await _checksum(sources, table, columns)
+        last_checksum, secrets = self._last_documents.get(table, ([], []))
+        if not checksum or checksum != last_checksum:
+            rows = await _first_rows(sources, table, columns, only_documents=True, raises=bool(checksum))
+            secrets = self._secrets_in((text, "") for row in rows for text in row[:-1])
+            self._last_documents[table] = checksum, secrets
+        return secrets
 
     async def _refresh_settings(self, sources: SecretSources, table: TableName, types: Mapping[str, str]) -> None:
         """Any table may hold a copy of a setting. A large or failing settings table is read only now and then."""
@@ -221,6 +234,19 @@ def _decoded(value: str | bytes) -> str:
     return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 
+async def _checksum(sources: SecretSources, table: TableName, columns: Collection[str]) -> list[Row]:
+    """Return a checksum of the rows in which documents are searched, or nothing if there is none."""
+    if sources.checksum is None:
+        return []
+    sums = ", ".join(sources.checksum.format(_bounded_text(sources, column)) for column in columns)
+    head = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(*table)} LIMIT {DOCUMENT_ROWS_MAX}"
+    return await _read(sources, f"SELECT {sums} FROM ({head}) AS head")
+
+
+def _bounded_text(sources: SecretSources, column: str) -> str:
+    return f"substr({sources.as_text.format(quoted(column))}, 1, {_VALUE_CHARS_MAX})"
+
+
 async def _first_rows(
     sources: SecretSources,
     table: TableName,
@@ -232,21 +258,27 @@ async def _first_rows(
     """Return a bounded part of a table as text. Each row ends with the number of characters so far.
 
     A secret inside a larger value follows a colon or an equals sign, so `only_documents` omits other values.
-    If the reader cannot read the table, its statement cannot either, and will get the database's error.
     """
     names = [f"c{index}" for index in range(len(columns))]
-    texts = [f"substr({sources.as_text.format(quoted(column))}, 1, {_VALUE_CHARS_MAX})" for column in columns]
-    if only_documents:
-        texts = [f"CASE WHEN {text} LIKE '%:%' OR {text} LIKE '%=%' THEN {text} END" for text in texts]
+    texts = [_bounded_text(sources, column) for column in columns]
     items = ", ".join(f"{text} AS {name}" for text, name in zip(texts, names, strict=True))
     limit = DOCUMENT_ROWS_MAX if only_documents else SETTING_ROWS_MAX
+    head = f"SELECT {items} FROM {quoted(*table)} LIMIT {limit}"
+    if only_documents:  # each LIMIT keeps the planner from computing a column again wherever it is used
+        kept = (f"CASE WHEN {name} LIKE '%:%' OR {name} LIKE '%=%' THEN {name} END AS {name}" for name in names)
+        head = f"SELECT {', '.join(kept)} FROM ({head}) AS texts LIMIT {limit}"
     size = " + ".join(f"coalesce(length({name}), 0)" for name in names)
     sized = (
         f"SELECT {', '.join(names)}, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) AS total "
-        f"FROM (SELECT {items} FROM {quoted(*table)} LIMIT {limit}) AS head WHERE {size} > 0"
+        f"FROM ({head}) AS head WHERE {size} > 0"
     )
+    query = f"SELECT * FROM ({sized}) AS sized WHERE total <= {_TABLE_CHARS_MAX} LIMIT {limit}"
+    return await _read(sources, query, raises=raises)
+
+
+async def _read(sources: SecretSources, query: str, *, raises: bool = False) -> list[Row]:
+    """If the reader cannot read a table, its statement cannot either, and will get the database's error."""
     try:
-        query = f"SELECT * FROM ({sized}) AS sized WHERE total <= {_TABLE_CHARS_MAX} LIMIT {limit}"
         rows = (await sources.session.run(query)).rows
     except (Rejected, Unavailable) as error:
         await sources.reset()

@@ -101,6 +101,16 @@ async def test_a_secret_that_is_written_later_is_masked_at_once_and_so_are_its_c
 
 
 @on_all_databases
+async def test_a_short_secret_in_a_document_stays_masked_on_later_reads_and_after_it_changes(db):
+    db.sql(SITE)
+    db.sql(f"CREATE VIEW part AS SELECT {member(db, 'api_key')} AS shown FROM integration")
+    client = db.connect(**MASKING)
+    for secret in ("first", "first", "other"):
+        db.sql(f"UPDATE integration SET config = '{json.dumps({'api_key': secret})}'")
+        assert (await query(client, "SELECT shown FROM part"))["rows"] == [[MASK]]
+
+
+@on_all_databases
 async def test_beyond_the_rows_that_are_searched_the_extracted_key_decides(db, monkeypatch):
     monkeypatch.setattr(secret_sources, "DOCUMENT_ROWS_MAX", 0)
     db.sql(SITE)
