@@ -81,7 +81,7 @@ async def test_a_plan_that_changes_the_file_twice_is_undone_and_a_failed_one_rol
         assert [text in page for text in (NEW_VALUE_MASK, "+WORKERS=2", SECRET)] == [True, True, False]
         assert ((await approved(agent, waiting))["state"], file.read_text()) == ("SUCCESS", OLD)
         failed = await plan(agent, "Fail", [*calls, move(file.with_name("missing"), file.with_name("moved"))])
-        assert (failed["state"], file.read_text()) == ("COMPENSATED", OLD)
+        assert (failed["calls"], file.read_text()) == ({"UNDONE": "1-2", "FAILED": "3"}, OLD)
     assert files_with(SECRET, desk.home) == []
 
 
