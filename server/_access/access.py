@@ -87,7 +87,7 @@ def _agent_access(at: Installation, agent: str, decision_id: str, conn: Connecti
             return access(status="was revoked", obstacle=f"To restore it, run `remit reinstate {kind.value} {name}`.")
     if not tokens.is_signed(decision, acts.find(conn, decision_id), known_operators(at.config.settings)):
         cause = "The operator or passkey that signed it may have been removed."
-        obstacle = f"{cause} Run `remit up --agent {agent} --new-decision`."
+        obstacle = f"{cause} Run `remit up --agent {agent} --new-access`."
         is_open = decision.closed_at_ms is None and not is_revoked(RevocationKind.DECISION, decision_id)
         return access(status="has no valid signature", is_due=is_open, obstacle=obstacle)
     if decision.closed_at_ms is not None or is_revoked(RevocationKind.DECISION, decision_id):

@@ -31,9 +31,7 @@ def read_scopes(*, no_reads: bool, drafts: bool, objects: Collection[str] = ()) 
 def check_drafts(decision: DecisionRecord, scopes: Collection[str]) -> None:
     """Raise CommandFailed if --read-drafts asks for more than an existing decision allows."""
     if UNPUBLISHED_SCOPE in scopes and not any(each.endswith(f"/{UNPUBLISHED_SCOPE}") for each in decision.reads):
-        fix = (
-            "Open a decision for a WordPress site with --read-drafts, such as `remit up --new-decision --read-drafts`."
-        )
+        fix = "Open a decision for a WordPress site with --read-drafts, such as `remit up --new-access --read-drafts`."
         message = f"Decision {decision.dec} does not allow reading drafts."
         raise CommandFailed("reads_not_decided", message, fix, ExitCode.AUTH)
 

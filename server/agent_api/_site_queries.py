@@ -57,7 +57,7 @@ _LIST_POSTS: Final = 'To list its posts, call again with only {}="{}".'
 _HIDDEN_LEFT_OUT: Final = "Drafts and scheduled, private or protected posts are left out."
 _NO_PARTS: Final = (
     "This token does not cover the footer, templates, synced patterns, menus or terms. To allow them, an operator "
-    "must run `remit up --new-decision`."
+    "must run `remit up --new-access`."
 )
 _PENDING: Final = " An earlier proposal for this post is unfinished. Yours replaces it, so repeat any changes to keep."
 _NOT_PUBLIC: Final = ' The post is not public. To publish it, add status="publish".'
@@ -67,7 +67,7 @@ _DRAFT_REVISED: Final = (
 )
 _ONLY_PUBLIC: Final = (
     "This token reads only published posts. For drafts and scheduled, private or protected posts, an operator must run "
-    "`remit up --new-decision --read-drafts`."
+    "`remit up --new-access --read-drafts`."
 )
 
 

@@ -186,7 +186,7 @@ async def test_up_migrates_a_home_keeping_its_rules_and_granting_no_new_reads(re
             after = {name: await refund(agent, name) for name in amounts}
             over = answer(await agent.call("propose_refund", order_id="over", amount=1))
             assert "budget" in (await agent.settled(over["command_id"]))["approval"]["why_manual"]
-            assert "remit up --new-decision" in (await agent.refused("query_command_status", read="posts"))["fix"]
+            assert "remit up --new-access" in (await agent.refused("query_command_status", read="posts"))["fix"]
         assert new.remit("up", "--new-decision").code == 0
         wait_until(lambda: new.token.read_text().strip() != token, timeout_s=COMMAND_MAX_S)
         async with http_agent(url, new.token.read_text().strip()) as agent:

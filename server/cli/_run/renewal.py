@@ -217,7 +217,7 @@ class TokenRenewal:
             name = self.agent if error.field == "agent" else f"mcp-host:{self.agent}"
             return f"The {error.field} is revoked. To restore its access, run `remit reinstate {error.field} {name}`."
         if isinstance(error, IssueError) and error.code in _ENDED and error.field in (None, "decision"):
-            again = f"`remit up --agent {self.agent} --new-decision`"
+            again = f"`remit up --agent {self.agent} --new-access`"
             if error.code not in (IssueCode.DECISION_NOT_FOUND, IssueCode.DECISION_NOT_SIGNED):
                 again += " or open the console's Access page"
             return f"Decision {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."

@@ -134,7 +134,7 @@ async def test_the_preview_of_a_plan_reads_each_call_after_the_earlier_ones(any_
 
 def test_an_agent_is_told_that_only_an_operator_can_renew_its_access():
     for code in ("expired", "read_not_granted", "decision_closed", "decision_exhausted", "unpublish_not_granted"):
-        assert re.search("an operator must [^.]*`remit up --new-decision`", standard_refusal(code).fix), code
+        assert re.search("an operator must [^.]*`remit up --new-access`", standard_refusal(code).fix), code
 
 
 async def test_the_agent_is_told_which_trigger_may_change_more(shop, lite):

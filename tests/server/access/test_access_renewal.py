@@ -77,7 +77,7 @@ async def test_a_renewal_keeps_the_permissions_and_needs_no_restart(home, days, 
 
 async def test_the_command_that_an_expired_token_names_restores_access(home):
     await home.wait(32 * DAY_S)
-    assert "`remit up --new-decision`" in (await home.propose())["fix"]
+    assert "`remit up --new-access`" in (await home.propose())["fix"]
     await home.start(new=True)
     assert "command_id" in await home.propose()
 

@@ -55,7 +55,7 @@ async def test_restart_of_remit_up_does_not_replace_an_ended_decision(desk, at, 
     assert (await desk.asks(*ending, renewal.decision.dec)).code == 0
     renewal.file.unlink()
     await renewal.check()
-    assert "--new-decision" in (await started(at)).problem
+    assert "--new-access" in (await started(at)).problem
     assert not renewal.file.exists()
     await started(at, new=True)
     await renewal.check()

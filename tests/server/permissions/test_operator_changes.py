@@ -62,5 +62,5 @@ async def test_access_whose_signer_was_removed_gets_a_reminder_and_advice_that_w
     (desk.home / "operators/olivia.pem").rename(desk.home / "operators/anna.pem")
     async with open_installation(load_config(desk.home)) as at:
         assert [access.is_due for access in await agents_access(at)] == [True]
-        assert (await started(at)).problem.endswith("--new-decision`.")
+        assert (await started(at)).problem.endswith("--new-access`.")
         assert (await started(at, new=True)).problem is None
