@@ -49,6 +49,7 @@ async def test_batches_do_what_the_statement_does(db):
     await same_as_direct(writer, "UPDATE item AS i SET note = 'it''s' WHERE i.id < 50 OR i.id > 349;", 100)
     await same_as_direct(writer, joined, 400)
     await same_as_direct(writer, "DELETE FROM item WHERE id % 2 IN (SELECT id FROM rate)", 200)
+    assert db.sql(VALUES) == [(7, 200)]
 
 
 @on_all_databases
@@ -57,6 +58,7 @@ async def test_a_key_of_text_and_a_number(db):
     {numbers(300)} INSERT INTO item
     SELECT CASE i % 4 WHEN 0 THEN 'a' WHEN 1 THEN 'B' WHEN 2 THEN 'ä''"' ELSE 'A' END, i, 0 FROM n"""
     await same_as_direct(Writer(db, schema), INCREMENT, 300)
+    assert db.sql(VALUES) == [(1, 300)]
 
 
 @on_all_databases
