@@ -46,6 +46,11 @@ class SystemJitter:
         return self._random.random()
 
 
+def new_nonce(size_bytes: int) -> bytes:
+    """Return random bytes for one encryption."""
+    return secrets.token_bytes(size_bytes)
+
+
 def new_secret() -> str:
     """Generate a random, URL-safe secret."""
     return secrets.token_urlsafe(24)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hmac
 import logging
-import os
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ from capabilities.keyfile import read_private_file
 from execution.core._calls.undo import KEY_UNAVAILABLE
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.sharing import KEY_FILE, ensure_key, read_key
+from server.machine import new_nonce
 
 _LOG: Final = logging.getLogger("remit.intents")
 _PURPOSE: Final = b"remit saved values 1"
@@ -52,7 +52,7 @@ class HomeCipher:
         if key is None:
             _LOG.warning("%s: %s", command_id, _CANNOT_ENCRYPT)
             raise Unprepared(FailureClass.BUSINESS, KEY_UNAVAILABLE, message=_CANNOT_ENCRYPT)
-        nonce = os.urandom(_NONCE_BYTES)
+        nonce = new_nonce(_NONCE_BYTES)
         ciphertext = _cipher(key).encrypt(nonce, text.encode(), command_id.encode())
         return base64.b64encode(nonce + ciphertext).decode()
 

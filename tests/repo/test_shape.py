@@ -36,6 +36,7 @@ AMBIENT_ALLOWED: Final = {
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/upstream/sign_ins.py": "when a token expires, which processes share through a file",
     "adapters/_kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
+    "adapters/_database/rows/timestamps.py": "whether an application's timestamp is in the future, like a deadline",
     "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
     "adapters/wordpress/public_site.py": "a cache-busting parameter; nothing depends on its value",
     "execution/store/_drivers/pool.py": "how long a connection has been idle or awaited; no result depends on it",

@@ -91,16 +91,20 @@ def invite(
             Output(as_json).show({"invitations": rows})
             return
         _print_invitations(invitations, section)
-        for name in replaced:
-            print(f"The earlier invitation for {name} no longer works, nor does a code from it.")
-        if not settings.team.is_shared:
-            print("They can read all commands, including those that they cannot approve.")
-        if settings.console.public_url is None:
-            print("The link works only on this machine. For other devices, first run `remit up --url https://HOST`.")
-        pairs = " ".join(f"{name} CODE" for name in people)
-        print(with_home(f"They will send you a code. Then run `remit people confirm {pairs}`.", home))
+        _print_advice(settings, people, replaced, home)
 
     with_installation(home, run_invite)
+
+
+def _print_advice(settings: Settings, people: list[str], replaced: list[str], home: HomeOption) -> None:
+    for name in replaced:
+        print(f"The earlier invitation for {name} no longer works, nor does a code from it.")
+    if not settings.team.is_shared:
+        print("They can read all commands, including those that they cannot approve.")
+    if settings.console.public_url is None:
+        print("The link works only on this machine. For other devices, first run `remit up --url https://HOST`.")
+    pairs = " ".join(f"{name} CODE" for name in people)
+    print(with_home(f"They will send you a code. Then run `remit people confirm {pairs}`.", home))
 
 
 def _section(
