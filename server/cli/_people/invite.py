@@ -96,7 +96,7 @@ def invite(
     with_installation(home, run_invite)
 
 
-def _print_advice(settings: Settings, people: list[str], replaced: list[str], home: HomeOption) -> None:
+def _print_advice(settings: Settings, people: tuple[str, ...], replaced: list[str], home: HomeOption) -> None:
     for name in replaced:
         print(f"The earlier invitation for {name} no longer works, nor does a code from it.")
     if not settings.team.is_shared:
