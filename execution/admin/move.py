@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from execution.core import nested
+from execution.core._calls.batches import is_batch
 from execution.core._decisions.apply import landed_receipt
 from execution.core._plans.groups import is_awaiting_restore_review, is_group
 from execution.core.command import Attempt, Command, SagaState
@@ -138,6 +139,8 @@ def _open_placeholders(saga: SagaState, incarnation: str) -> list[Attempt]:
 
 def _is_adopted_pivot(saga: SagaState, row: Command, incarnation: str) -> bool:
     attempts = saga.effective_attempts(row.command_id)
+    if any(is_batch(attempt) and _is_recovery_placeholder_attempt(attempt, incarnation) for attempt in attempts):
+        return True
     done = row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS
     return (
         done and bool(attempts) and all(_is_recovery_placeholder_attempt(attempt, incarnation) for attempt in attempts)

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
-from execution.core._calls.batches import runs_in_batches
+from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._decisions.apply import void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._plans.groups import link_of
@@ -79,13 +79,15 @@ class RevocationResult:
     """The result of a revocation.
 
     `fresh`: it was not already in force. `stopped`: sagas that roll back. `past_pivot`: sagas that finish only the
-    steps that need no new authorization. `held`: sagas paused until the revocation is lifted.
+    steps that need no new authorization. `held`: sagas paused until the revocation is lifted. `halfway`: those of
+    `stopped` that run in batches, and keep the batches that they have made.
     """
 
     fresh: bool
     stopped: tuple[str, ...] = ()
     past_pivot: tuple[str, ...] = ()
     held: tuple[str, ...] = ()
+    halfway: tuple[str, ...] = ()
 
 
 Change = Callable[[SagaState, UnitOfWork], None]
@@ -154,7 +156,8 @@ class Operations:
             alive = saga.approval_pending_or_given()
             if saga.root.state in (State.FAILED, State.COMPENSATED):
                 raise OperationRefused("already_ended", describe_progress(saga))
-            if saga.root.phase is not Phase.PRE_PIVOT or saga.root.is_terminal:
+            is_in_use = is_amid_batches(saga) and alive is not None and alive.state is ApprovalState.APPROVED
+            if saga.root.phase is not Phase.PRE_PIVOT or saga.root.is_terminal or is_in_use:
                 raise OperationRefused("too_late", describe_progress(saga))
             if alive is None:
                 raise OperationRefused("not_awaiting_approval", describe_progress(saga))
@@ -314,10 +317,13 @@ class Operations:
                 draft.note(saga.root.command_id, FactType.CANCEL_REQUESTED, body)
                 draft.set(saga.root.command_id, ending="revoked", error_code="revoked")
 
-        met = [(await self._commit_change(root_id, operator, journal_revoke)).root for root_id in roots]
+        sagas = [await self._commit_change(root_id, operator, journal_revoke) for root_id in roots]
+        halfway = tuple(saga.root.command_id for saga in sagas if is_amid_batches(saga))
+        met = [saga.root for saga in sagas if saga.root.command_id not in halfway]
         return RevocationResult(
             fresh=fresh,
-            stopped=tuple(root.command_id for root in met if root.ending is not None),
+            stopped=tuple(root.command_id for root in met if root.ending is not None) + halfway,
+            halfway=halfway,
             past_pivot=tuple(root.command_id for root in met if root.phase is Phase.POST_PIVOT),
         )
 

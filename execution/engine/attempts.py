@@ -20,6 +20,7 @@ from execution.core._decisions.apply import (
     REBASED,
     RULED_ABSENT,
     apply_decision,
+    is_aborting,
     landed_receipt,
     lookup_event_body,
     record_message,
@@ -402,7 +403,7 @@ def _journal_attempt(
         raise LateResultArrived(command_id)
     _journal_lookup(draft, command_id, look)
     row = draft.row(command_id)
-    if draft.root.ending is not None and draft.root.phase is Phase.PRE_PIVOT and row.compensates is None:
+    if is_aborting(draft.saga) and row.compensates is None:
         raise SagaAborted(command_id)
     waited = was_scheduled_or_frozen(draft.saga, row, drive.windows)
     spacing_s = drive.env.settings.spacing_s.get(row.site, 0.0) if waited else 0.0

@@ -8,7 +8,9 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
+from execution.core._calls.batches import reported_progress
 from execution.core._decisions.apply import settle_attempt
+from execution.core._decisions.batches import record_batch
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import FactType
 from execution.core.outcomes import Lost, WriteOutcome
@@ -82,7 +84,10 @@ async def _commit_late_result(env: WorkerContext, attempt: Attempt, answer: Writ
     draft = UnitOfWork(saga, actor=env.owner, now_ms=max([env.clock.now_ms(), *_times_after_reviews(saga, attempt)]))
     if not any(a.attempt_id == attempt.attempt_id for a in saga.attempts):
         return
-    settle_attempt(draft, current_attempt(draft, attempt, late_s), answer, late=True)
+    if (batch := reported_progress(answer)) is not None:
+        record_batch(draft, current_attempt(draft, attempt, late_s), batch, late=True)
+    else:
+        settle_attempt(draft, current_attempt(draft, attempt, late_s), answer, late=True)
     if not draft.has_events:
         return
     if saga.root.lease_owner is None:

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, assert_never
 
-from execution.core._decisions.apply import landed_receipt
+from execution.core._decisions.apply import is_aborting, landed_receipt
 from execution.core._decisions.progress import advance, is_resolved_by_late_result
 from execution.core._decisions.recheck import recheck_times
 from execution.core._decisions.schedules import request_deadline_ms
@@ -34,7 +34,7 @@ from execution.core.next_action import (
     open_review,
     release_held_steps,
 )
-from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
+from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._groups import run_group_gate
@@ -346,7 +346,7 @@ def _needs_no_authority(env: WorkerContext, saga: SagaState) -> bool:
     """Whether there is work that sends no write: lookups, rulings, aborting, approval requests or expiries."""
     root, now_ms = saga.root, env.clock.now_ms()
     ruled = any(review.verdict is not None and review.closed_at_ms is None for review in saga.reviews)
-    turning = root.ending is not None and root.state is State.RUNNING and root.phase is Phase.PRE_PIVOT
+    turning = root.state in (State.QUEUED, State.RUNNING) and is_aborting(saga)
     told = any(is_resolved_by_late_result(saga, row) for row in saga.members)
     unasked = Blocker.AWAITING_APPROVAL in root.blocked_by and saga.approval_pending_or_given() is None
     return ruled or turning or told or unasked or any(due_ms <= now_ms for due_ms in _due_times(env, saga, now_ms))

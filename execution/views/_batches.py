@@ -34,7 +34,9 @@ _ADVICE: Final = (
     "Ask the user whether to undo it or to finish it. To finish it, propose a change of only the rest, because a "
     "repeat would start again from the beginning."
 )
+_UNDONE_AFTER_BACKUP: Final = "already_undone"
 _CAUSES: Final = {
+    _UNDONE_AFTER_BACKUP: "An undo that the restored journal lacks has reversed some or all of that.",
     "cancelled": "It was cancelled.",
     "revoked": "Its authorization was revoked.",
     "abandoned": "An operator abandoned it.",
@@ -117,6 +119,10 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
     if code.startswith("rejected"):
         cause = "An approver rejected it."
     remains = "The finished batches stay in effect."
+    advice = None if view.undoes or view.undone_by else _ADVICE
+    if code == _UNDONE_AFTER_BACKUP:
+        remains = "Another undo reverses whatever is left."
+        advice = None
     if undoes(saga.root):
         remains = "Another undo of the same command continues from there."
     elif view.undone_by:
@@ -126,7 +132,7 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
         state=PARTLY_DONE,
         error_code=code,
         verified=None,
-        revision_advice=None if view.undoes or view.undone_by else _ADVICE,
+        revision_advice=advice,
         say_to_user=f"{view.name} stopped after {describe_count(shown)}. {cause} {remains}",
         steps=(*view.steps[:-1], replace(view.steps[-1], state=PARTLY_DONE)),
     )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.catalog import StatusWording
-from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.batches import has_stopped_early, is_amid_batches
 from execution.core._calls.tools import has_tool_error
 from execution.core._person import person_of
 from execution.core.command import SagaState
@@ -246,6 +246,8 @@ def describe_progress(saga: SagaState) -> str:
         return "the tool was called and returned an error"
     if has_stopped_early(saga.root):
         return "it stopped after some of its batches"
+    if is_amid_batches(saga) and saga.root.ending is None:
+        return "it has begun to run in batches, and `remit cancel` stops it after the current one"
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
     if pivot is not None and pivot.state is State.SUCCESS:
         at = f" at {format_timestamp(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
+from execution.core._calls.batches import recorded_progress
 from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
@@ -45,6 +46,7 @@ _NO_ACCESS: Final = {
 def approval_notes(conn: Connection, saga: SagaState, now_ms: int, config: Config) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
+    notes += _finished_batches(saga)
     notes += _proposer_without_access(config, root, now_ms)
     notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
@@ -63,6 +65,16 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int, config: Confi
             "in memory, such as an open page or a login."
         )
     return tuple(notes)
+
+
+def _finished_batches(saga: SagaState) -> list[str]:
+    progress = recorded_progress(saga)
+    if progress is None or not progress.done:
+        return []
+    return [
+        f"This has already done {progress.done:,} of {progress.total:,} {progress.unit}, and the preview is from "
+        "before that. If you approve, it continues. If you reject it, the finished batches stay in effect."
+    ]
 
 
 def _proposer_without_access(config: Config, root: Command, now_ms: int) -> list[str]:

@@ -15,6 +15,7 @@ import tomlkit
 
 from _remit import files as _files
 from capabilities.keyfile import replace_file
+from execution.core._calls.batches import is_amid_batches
 from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState
 from execution.core.states import Phase
@@ -52,6 +53,11 @@ class Removal:
 async def plan_removal(at: Installation, name: str) -> Removal:
     """Change nothing. Raises CommandFailed if a command of the server can no longer be cancelled."""
     commands = await _unfinished_commands(at, name)
+    for root in commands:
+        if is_amid_batches(await saga_of(at, root.command_id)):
+            problem = f"{root.command_id} has made only some of its batches on {name}."
+            fix = "Nothing was changed. Let it finish, or cancel it. Its undo works only while the server is wrapped."
+            raise CommandFailed("commands_unfinished", problem, fix)
     if late := [root.command_id for root in commands if root.phase is not Phase.PRE_PIVOT]:
         problem = f"Calls to {name} are running or have an unknown outcome: {', '.join(late)}."
         fix = "Nothing was changed. Let them finish under `remit up`, and rule on those in `remit review ls`."

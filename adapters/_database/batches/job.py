@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import asdict, replace
 from typing import Any, Final
 
@@ -77,7 +79,7 @@ class Job(ABC):
             self.pace.lag_polls < pacing.LAG_POLLS_MAX and (await replica_lag_s(client) or 0) > pacing.LAG_S_MAX
         )
         try:
-            async with markers.claimed(self.call) as (marker, earlier):
+            async with self._claimed() as (marker, earlier):
                 await self._read(marker, earlier)
                 if self._is_made():
                     return self._report(self.pace)
@@ -97,6 +99,18 @@ class Job(ABC):
         except _Setback:
             return after_setback
         return self._report(pace)
+
+    @asynccontextmanager
+    async def _claimed(self) -> AsyncIterator[tuple[Marker, Record | None]]:
+        """Once the marker is claimed, a refusal is final also in a resend. It is only about the next batch."""
+        refusal = None
+        async with markers.claimed(self.call) as claim:
+            try:
+                yield claim
+            except Rejected as error:
+                refusal = error
+        if refusal is not None:
+            raise refusal
 
     async def _read(self, marker: Marker, earlier: Record | None) -> None:
         own = earlier if earlier is not None and earlier.belongs_to(self.call) else None

@@ -24,7 +24,7 @@ from adapters._database.rows.display import row_key
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource
 from adapters._database.write.verification import CHANGED
-from remit import Call, Conflict, Rejected, Result
+from remit import Call, Rejected, Result
 
 
 class WriteJob(Job):
@@ -33,6 +33,7 @@ class WriteJob(Job):
     _batcher: Batcher
     _end: Sequence[str]
     _range: str
+    _is_undone = False
 
     def __init__(self, call: Call[Any, Database]) -> None:
         super().__init__(call)
@@ -41,11 +42,15 @@ class WriteJob(Job):
 
     async def _load(self, marker: Marker, record: Record | None) -> None:
         if record is not None and record.is_undone:
-            raise Conflict(markers.ALREADY_UNDONE, markers.UNDONE_MESSAGE)
+            # The lost undo may have stopped halfway. So the command ends as partly done, which can be undone again.
+            self._is_undone = True
+            self.tally.is_finished = False
         self._position = Position(**(record and await marker.document()) or {})
 
     async def _prepare(self, source: RowSource, marker: Marker, earlier: Record | None) -> None:
         terms = self._terms
+        if self._is_undone:
+            raise Rejected(markers.ALREADY_UNDONE, markers.UNDONE_MESSAGE)
         if self.tally.batches and self._position.cursor is None:
             self._position = await read_position(marker)
         if earlier is not None and earlier.command not in (self.call.command_id, terms.replaces):
@@ -115,5 +120,7 @@ class WriteJob(Job):
         notice = f"It {' and '.join(verbs)}." if verbs else "No row was changed."
         if tally.is_finished and tally.done != self._terms.rows:
             notice += f" The statement matched {rows(tally.done)}, and {self._terms.rows:,} at the preview."
+        if self._is_undone:
+            notice += " An undo that the restored journal lacks has reversed some or all of that."
         output = {"done_through": self._position.reached} if self._position.reached else None
         return Result(self.call.key, data=counts, output=output, notice=notice)

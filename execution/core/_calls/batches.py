@@ -17,7 +17,7 @@ from execution.core._calls.check_fields import BATCHES_FIELD
 from execution.core.command import Attempt, Command, SagaState, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import Absent, Landed, Receipt
-from execution.core.states import AttemptSettlement, CommandKind
+from execution.core.states import AttemptSettlement, CommandKind, Phase
 
 BATCH: Final = "batch"
 """The code of an attempt whose response was a report of progress."""
@@ -114,6 +114,13 @@ def runs_in_batches(saga: SagaState) -> bool:
     """Whether the command's preview has announced batches."""
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     return any(BATCHES_FIELD in full_receipt(saga, parse_receipt(each)).data for each in checks)
+
+
+def is_amid_batches(saga: SagaState) -> bool:
+    """Whether a write in batches has begun and not ended. Its phase cannot tell, because it changes with each batch."""
+    if saga.root.is_terminal or not runs_in_batches(saga):
+        return False
+    return saga.root.phase is Phase.POST_PIVOT or any(map(is_batch, saga.attempts))
 
 
 def has_stopped_early(root: Command) -> bool:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from execution.core import nested
 from execution.core._calls.attachments import AttachmentKind
-from execution.core._calls.batches import BATCH, is_batch, reported_progress
+from execution.core._calls.batches import BATCH, is_batch, reported_progress, runs_in_batches
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
@@ -109,6 +109,21 @@ def landed_receipt(saga: SagaState, row: Command) -> Receipt | None:
     return None
 
 
+def is_aborting(saga: SagaState) -> bool:
+    """Whether the saga was told to stop, and sends no more of its steps.
+
+    A lost batch is normally sent again, because that settles it soonest. If that is blocked, it is waited out instead.
+    """
+    root = saga.root
+    if root.ending is None:
+        return False
+    if root.phase is Phase.POST_PIVOT and runs_in_batches(saga):
+        step = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
+        resends = bool(saga.open_attempts(step.command_id)) and not root.blocked_by
+        return not resends and landed_receipt(saga, step) is None
+    return root.phase is Phase.PRE_PIVOT
+
+
 def step_state(
     definition: SagaDefinition[Any],
     saga: SagaState,
@@ -141,7 +156,7 @@ def step_state(
         attempts=row.attempt_count - (attempts_lost_to_outage(saga, row, action.repeat) if window_open else 0),
         unproven=unproven,
         landed=landed_receipt(saga, row),
-        abandon=saga.root.ending is not None and saga.root.phase is Phase.PRE_PIVOT and not compensation,
+        abandon=is_aborting(saga) and not compensation,
         forward_only=after_pivot,
         adopts=action.adopts,
         unverified=action.unverified,

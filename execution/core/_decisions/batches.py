@@ -30,17 +30,18 @@ from execution.core.command import Attempt, SagaState
 from execution.core.next_action import UNSTARTED, DecisionContext, Next, clear_finished_blockers
 from execution.core.outcomes import Landed, LookupResult, Receipt
 from execution.core.retry import bounded_retry_after_s
-from execution.core.states import AttemptSettlement, EffectClass, Phase
+from execution.core.states import AttemptCause, AttemptSettlement, EffectClass, Phase
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
 _OVERTAKEN: Final = "batch_made"
 
 
-def record_batch(draft: UnitOfWork, attempt: Attempt, receipt: Receipt) -> None:
+def record_batch(draft: UnitOfWork, attempt: Attempt, receipt: Receipt, *, late: bool = False) -> None:
     """Settle an attempt with a report of progress. Other attempts at a batch that is made can no longer take effect."""
-    is_further = _is_further(draft.saga, receipt)
-    settle_attempt(draft, attempt, Landed(receipt=receipt))
+    known = batches_in(last_batch_receipt(draft.saga))
+    settle_attempt(draft, attempt, Landed(receipt=receipt), late=late)
+    is_further = batches_in(last_batch_receipt(draft.saga)) > known
     for other in draft.saga.open_attempts(attempt.command_id) if is_further else ():
         code = other.code or _OVERTAKEN
         draft.put_attempt(replace(other, settlement=AttemptSettlement.QUIET, settled_at_ms=draft.now_ms, code=code))
@@ -52,7 +53,10 @@ def record_found_batch(draft: UnitOfWork, command_id: str, sighting: LookupResul
     unanswered = draft.saga.open_attempts(command_id)
     if receipt is None or not unanswered or not _is_further(draft.saga, receipt):
         return False
-    record_batch(draft, unanswered[-1], receipt)
+    # A restore's placeholder gets only what no real attempt explains, which `remit confirm-move` then reports.
+    sent = [each for each in unanswered if each.cause is not AttemptCause.RECOVERY]
+    is_next = batches_in(receipt) == batches_in(last_batch_receipt(draft.saga)) + 1
+    record_batch(draft, sent[-1] if sent and is_next else unanswered[-1], receipt)
     return True
 
 
@@ -89,8 +93,9 @@ def end_after_some_batches(draft: UnitOfWork, at: DecisionContext) -> Next | Non
     root = draft.root
     step_id = next(row.command_id for row in draft.saga.members if row.effect_class is EffectClass.PIVOT)
     cause = root.error_code or root.ending
-    if draft.row(step_id).state in UNSTARTED:
-        draft.move(step_id, Trigger.GIVEN_UP, {"reason": root.ending})
+    for row in draft.saga.members:  # after a restore, that can include the approval's gate
+        if row.state in UNSTARTED:
+            draft.move(row.command_id, Trigger.GIVEN_UP, {"reason": root.ending})
     record_receipt(draft, step_id, without_progress(receipt), verified=True)
     draft.move(step_id, Trigger.STOPPED_EARLY, {"code": cause}, error_code=cause, next_retry_at_ms=None)
     _consume_approval(draft, step_id)

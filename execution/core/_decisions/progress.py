@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
-from execution.core._decisions.apply import gate_of, landed_receipt, throttle_name
+from execution.core._decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
 from execution.core._decisions.compensation import (
     abandon_saga,
     compensate_children,
@@ -121,7 +121,7 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
         return Wait(until_ms=None)
     if groups.is_group(root) and (move := _advance_group(draft, at)) is not None:
         return move
-    if root.ending is not None and root.phase is Phase.PRE_PIVOT:
+    if is_aborting(draft.saga):
         return abandon_saga(draft, definition, at)
     following = compensate_children(draft, definition, at) or _advance_steps(draft, definition, at)
     if not isinstance(following, Wait) or (following.until_ms is not None and following.until_ms <= at.now_ms):

@@ -1,0 +1,65 @@
+"""What operators' other commands do with a change that has made only some of its batches."""
+
+import pytest
+
+from tests.adapters.database.batches.test_commands import (
+    CHANGE,
+    ROWS,
+    SIZE,
+    during_batch,
+    equal_batches,  # noqa: F401 (a fixture)
+    operator,
+    status_when,
+    stock,
+    total,
+)
+from tests.adapters.database.test_write_cases import TOOL
+
+pytestmark = pytest.mark.slow
+DONE = 2 * SIZE
+
+
+async def held_halfway(agent):
+    change = await agent.propose(TOOL, CHANGE)
+    async with during_batch(agent, change, 2):
+        await operator(agent, "hold", change["command_id"], "--reason", "busy")
+    await status_when(agent, change, lambda now: now["progress"]["done"] == DONE)
+    return change
+
+
+async def test_reject_and_unwrap_do_not_take_it_for_a_command_that_has_not_run(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await held_halfway(agent)
+        rejected = await agent.desk.asks("reject", change["command_id"], "--reason", "no")
+        assert "too_late" in rejected.stdout
+        assert "remit cancel" in rejected.stdout
+        assert "commands_unfinished" in (await agent.desk.asks("unwrap", "shop", "--yes")).stdout
+        await operator(agent, "resume", change["command_id"])
+        assert ((await agent.ended(change))["state"], total(lite)) == ("SUCCESS", ROWS)
+
+
+@pytest.mark.parametrize("approves", [True, False])
+async def test_a_new_approval_request_says_what_has_already_run(lite, tmp_path, approves):
+    async with stock(lite, tmp_path) as agent:
+        change = await held_halfway(agent)
+        await operator(agent, "unapprove", change["command_id"])
+        await operator(agent, "resume", change["command_id"])
+        waiting = await status_when(agent, change, lambda now: now["state"] == "AWAITING_APPROVAL" and now["approval"])
+        assert f"already done {DONE} of {ROWS} rows" in await agent.page(waiting)
+        if approves:
+            await agent.desk.approve(waiting)
+        else:
+            await operator(agent, "reject", change["command_id"], "--reason", "no")
+        expected = ("SUCCESS", ROWS) if approves else ("PARTLY_DONE", DONE)
+        assert ((await agent.ended(change))["state"], total(lite)) == expected
+        await operator(agent, "verify")
+        await operator(agent, "audit")
+
+
+async def test_a_revocation_does_not_promise_a_rollback(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await held_halfway(agent)
+        revoked = await agent.desk.asks("revoke", "agent", "writer", "--reason", "leaked", as_json=False)
+        assert "1 command will stop after the current batch" in " ".join(revoked.stdout.split())
+        stopped = await status_when(agent, change, lambda now: now["done"])
+        assert (stopped["state"], total(lite)) == ("PARTLY_DONE", DONE)
