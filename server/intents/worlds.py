@@ -10,6 +10,7 @@ from execution.simulation.intents._jobs import JobWorld
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.world import IntentWorld
+from server.intents._database_worlds.batches import BatchWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents._handover_world import HandoverWorld
 from server.intents.provisioning.world import ProvisioningWorld
@@ -23,5 +24,6 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     FileWorld,
     RestoreWorld,
     RetryWorld,
+    BatchWorld,
     HandoverWorld,
 )

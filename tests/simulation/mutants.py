@@ -10,6 +10,7 @@ from typing import Any, Final
 import pytest
 
 from adapters._database import markers
+from adapters._database.batches.job import Job
 from adapters._database.write import repeats
 from execution.admin import operations
 from execution.admission import _insertion, intake
@@ -68,6 +69,7 @@ from execution.store._commands import units
 from execution.store._commands.registry import load_saga, locks_of, newest_generation
 from execution.store.errors import LocksHeld
 from execution.views.status import build_status
+from server.intents._database_worlds.batches import BatchWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents._handover_world import HandoverWorld
 
@@ -731,6 +733,21 @@ def runs_a_rolled_back_plan_again(patch: Patch) -> None:
     patch.setattr(_restored_state, "_needs_ruling", lambda saga: False)
 
 
+def makes_a_batch_for_every_request(patch: Patch) -> None:
+    """A delayed request makes the next batch, although its own has been made."""
+    patch.setattr(Job, "_is_made", lambda job: job.tally.is_finished)
+
+
+def fails_after_some_batches(patch: Patch) -> None:
+    """A write that is stopped between batches ends like one that has sent nothing."""
+    patch.setattr(compensation, "end_after_some_batches", lambda draft, at: None)
+
+
+def overlooks_a_batch_without_a_response(patch: Patch) -> None:
+    """A lookup that finds an unfinished write counts only as absent."""
+    patch.setattr(reconciliation, "record_found_batch", lambda *_: False)
+
+
 def _of(breaks: Callable[[Patch], None], *laws: Invariant, world: AnyWorld = World.MIXED, first: int = 0) -> Mutant:
     return Mutant(breaks, frozenset(laws), world, first)
 
@@ -883,4 +900,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=52),
     "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=837),
     "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=1118),
+    "eager": _of(makes_a_batch_for_every_request, Invariant.GHOSTS_KNOWN, world=BatchWorld),
+    "dismissive": _of(fails_after_some_batches, Invariant.UNWOUND_IS_TRUE, world=BatchWorld),
+    "miscounting": _of(overlooks_a_batch_without_a_response, Invariant.SUCCESS_IS_TRUE, world=BatchWorld, first=125),
 }

@@ -24,6 +24,7 @@ from execution.simulation.monitors.witness import Invariant
 from execution.simulation.report import run_all_schedules, run_seeds
 from execution.store._commands import turns as stored_turns
 from remit.orders.memory import MemoryShop
+from server.intents._database_worlds.batches import BatchWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
 from server.intents.worlds import WORLDS
 from tests.simulation.mutants import runs_a_rolled_back_plan_again
@@ -188,6 +189,22 @@ def test_the_database_connector_tells_the_truth_and_repeats_nothing(world, law):
     laws = (law, Invariant.SUCCESS_IS_TRUE, Invariant.UNDO_KEEPS_CHANGES, Invariant.NO_LOST_UPDATE)
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_a_change_in_batches_is_counted_exactly_however_it_is_stopped():
+    report = run_all_schedules(25, world=BatchWorld.name, intents=WORLDS)
+    assert report.failed == []
+    laws = (Invariant.NO_DUPLICATE, Invariant.STOPS_HOLD, Invariant.UNWOUND_IS_TRUE, Invariant.UNDO_KEEPS_CHANGES)
+    assert min(report.kills, *(report.checked[each] for each in laws)) > 0
+    assert {"SUCCESS completed", "SUCCESS completed_with_gaps"} <= set(report.endings)
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [pytest.param(50, id="a late response after a cancel"), pytest.param(67, id="held before its first claim")],
+)
+def test_a_cancel_stops_a_change_in_batches(seed):
+    assert BatchWorld.schedule(SimulationDatabase(), seed).run().violations == ()
 
 
 def test_a_kubernetes_write_is_completed_without_being_repeated():

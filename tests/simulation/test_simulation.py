@@ -66,6 +66,9 @@ QUICK = (
     "unmarked",
     "lavish",
     "halfway",
+    "eager",
+    "dismissive",
+    "miscounting",
 )
 """The mutants that are noticed at once; `python -m tests.soak mutants` hunts all of them."""
 TRACES = (

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager
 from typing import Any, Final, cast
 
@@ -17,6 +17,7 @@ from adapters._database.connection.session import Session
 from adapters._database.settings import Settings
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.sqlite.setup.preparation import MARKER_STATEMENTS
+from remit import Unavailable
 
 SETTINGS: Final = Settings(path="/simulation.db")
 """The path is never opened."""
@@ -46,11 +47,15 @@ class MemoryFile:
 
 
 class SimulatedDatabase(Database):
-    """The connector's client. `on_commit` gets the new content of each commit, and must store it in the file."""
+    """The connector's client. `on_commit` gets the new content of each commit, and must store it in the file.
 
-    def __init__(self, file: MemoryFile, on_commit: Callable[[bytes], None]) -> None:
+    An UPDATE of `locked_table` fails as if another writer held its rows.
+    """
+
+    def __init__(self, file: MemoryFile, on_commit: Callable[[bytes], None], locked_table: str = "") -> None:
         self.settings = SETTINGS
         self._file = file
+        self._locked_table = locked_table
         self._on_commit = on_commit
 
     async def aclose(self) -> None:
@@ -60,7 +65,7 @@ class SimulatedDatabase(Database):
     async def _transaction(self, timeout_s: float, *, is_writer: bool) -> AsyncIterator[Session]:
         await asyncio.sleep(_LATENCY_S)
         with self._file.connect() as connection:
-            session = _InlineSession(connection, self._on_commit)
+            session = _InlineSession(connection, self._on_commit, self._locked_table)
             try:
                 await session.begin(timeout_s, is_writer=is_writer)
                 yield session
@@ -69,10 +74,17 @@ class SimulatedDatabase(Database):
 
 
 class _InlineSession(SqliteSession):
-    def __init__(self, connection: sqlite3.Connection, on_commit: Callable[[bytes], None]) -> None:
+    def __init__(self, connection: sqlite3.Connection, on_commit: Callable[[bytes], None], locked_table: str) -> None:
         super().__init__(SETTINGS, cast("Any", None), _InlineDriver(connection))  # writes do not use SQLAlchemy
         self._sqlite = connection
         self._on_commit = on_commit
+        self._locked_table = locked_table
+
+    async def cursor(self, sql: str, parameters: Sequence[Any] | None = None) -> Any:
+        target = sql.partition(" SET ")[0]
+        if self._locked_table and target.startswith("UPDATE") and self._locked_table in target:
+            raise Unavailable(message="The table is locked.")
+        return await super().cursor(sql, parameters)
 
     async def _commit(self) -> None:
         await super()._commit()

@@ -5,31 +5,23 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any, ClassVar, Final, cast
 
-from adapters._database.sqlite.simulated import SETTINGS
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission._reads import ReadQuotas
-from execution.admission.intake import Intake
 from execution.api._read_runner import ReadRunner
-from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
-from execution.api.clients import Clients
-from execution.catalog import Catalog, CatalogEntry, Place, ToolServer
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import RESTORED, link_of, progress_of
 from execution.core.command import Review, SagaState
-from execution.core.states import ApprovalState, ReviewKind, Verdict
+from execution.core.states import ReviewKind, Verdict
 from execution.core.unit_of_work import CommitUnit
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.simulation.bench import SimulationDatabase
-from execution.simulation.environment import DEFAULT_SETTINGS
-from execution.simulation.intents._identities import AGENT, SIM
-from execution.simulation.intents._watched_schedule import WatchedSchedule
+from execution.simulation.intents._identities import SIM
 from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
@@ -37,14 +29,15 @@ from execution.store._commands.deliveries import record_delivery
 from execution.store.writer import Store
 from server.agent_api._reads import ReadService
 from server.agent_api._repeated_calls import RepeatedCalls
-from server.intents._connectors.clients import ConnectorClients
-from server.intents._connectors.writes import WriteTool
 from server.intents._database_worlds.checker import Checker, statement_of
+from server.intents._database_worlds.connector_schedule import (
+    REPEATING_AGENT,
+    ConnectorSchedule,
+    awaits_approval,
+    needs_person,
+)
 from server.intents._database_worlds.shop import STATEMENTS, Commit, Shop
 
-_SYSTEM: Final = "shop"
-_PLACES: Final = {SIM: Place(settings=SETTINGS)}
-_REPEATING_AGENT: Final = replace(AGENT, may_repeat=True)
 _QUOTAS: Final = ReadQuotas(reads_per_hour=1_000, bytes_per_hour=1_000_000)
 _COMMITS_PER_CALL: Final = 12
 """About how often a call commits to the journal. Backups and edits are spread over that many commits."""
@@ -93,18 +86,14 @@ class RetryWorld(_DatabaseWorld):
     scripts = ("propose", "edit propose", "edit edit propose propose", "undo propose", "edit undo")
 
 
-class DatabaseSchedule(WatchedSchedule):
+class DatabaseSchedule(ConnectorSchedule):
     """One seed of a database world. Its operator approves everything, as a rule would, and rules on what stands."""
 
     _world: _DatabaseWorld
 
     def __init__(self, bench: SimulationDatabase, world: type[_DatabaseWorld], seed: int) -> None:
         self._shop = Shop(self._on_database_commit)
-        self._connector = self._shop.connector()
-        super().__init__(bench, world, seed)
-        entries = (self._intent,)
-        server = ToolServer(grant=_SYSTEM, systems=(), intents=entries, reads=(), tools={}, ports=Clients)
-        self._catalog = Catalog([], [server])
+        super().__init__(bench, world, seed, self._shop.connector())
         self._checker = Checker(self._world.statements, self._check_invariant)
         commits = _COMMITS_PER_CALL * (len(self._world.statements) + 1)
         self._backup_at = self._rng.choice((0, self._rng.randrange(commits), self._rng.randrange(commits)))
@@ -112,14 +101,6 @@ class DatabaseSchedule(WatchedSchedule):
         self._edit_at = {self._rng.randrange(commits) for _ in range(self._rng.choice((0, 1, 3)))}
         self._reverts: list[Callable[[], None]] = []
         self._edits_seen = 0
-        self._job_id = ""
-
-    def _compile_intent(self) -> CatalogEntry:
-        (write,) = self._connector.writes
-        return WriteTool(_SYSTEM, self._connector, write, _PLACES, self._network).catalog_entry({})
-
-    def _new_clients(self) -> dict[str, Clients]:
-        return {f"propose_{_SYSTEM}": ConnectorClients(_SYSTEM, self._connector, _PLACES)}
 
     def written(self, process: SimulatedProcess, units: Sequence[CommitUnit]) -> None:
         """Check the commands that have ended, and take the backup or make an edit if its moment has come."""
@@ -161,7 +142,7 @@ class DatabaseSchedule(WatchedSchedule):
         tool = self._intent.tool
         assert tool is not None
         calls = [tool.proposal(SIM, tool.arguments(arguments=each)) for each in self._world.proposals]
-        proposal, proposer = calls[0], _REPEATING_AGENT
+        proposal, proposer = calls[0], REPEATING_AGENT
         if len(calls) > 1:
             proposal, proposer = group_proposal("Job", [GroupCall(proposal=each, proposer=proposer) for each in calls])
         if self._sagas:
@@ -186,17 +167,6 @@ class DatabaseSchedule(WatchedSchedule):
         runner.cancel()
         return proposal
 
-    async def _undo(self, store: Store) -> None:
-        if self._job_id in self._sagas:
-            with suppress(IntakeRefused):
-                request = await store.read(partial(undo_request, catalog=self._catalog, root_id=self._job_id))
-                proposers = [_REPEATING_AGENT] * len(request.calls)
-                await self._admit(store, *await store.read(partial(request.as_proposal, proposers=proposers)))
-
-    async def _admit(self, store: Store, proposal: Proposal, proposer: Proposer) -> str:
-        intake = Intake(store, self._catalog, self._clock, self._ids, DEFAULT_SETTINGS)
-        return (await intake.propose(proposal, proposer)).command_id
-
     async def _restore(self, store: Store) -> None:
         """The other writer often reverts its edits first, so that a plan that they stopped could now continue."""
         self._backup_at, self._edit_at = 0, set()
@@ -216,7 +186,7 @@ class DatabaseSchedule(WatchedSchedule):
             return self._is_finished() or (commits_max is not None and self._commits - first >= commits_max)
 
         while True:
-            await self._until(lambda: is_over() or any(map(_needs_person, self._sagas.values())))
+            await self._until(lambda: is_over() or any(map(needs_person, self._sagas.values())))
             if is_over():
                 break
             await asyncio.sleep(self._rng.random() * _THINK_S)
@@ -229,7 +199,7 @@ class DatabaseSchedule(WatchedSchedule):
             await store.transact(partial(record_delivery, root_id=self._job_id, now_ms=self._clock.now_ms()))
 
     async def _approve_if_pending(self, operations: Operations, saga: SagaState, after: str | None = None) -> None:
-        if _awaits_approval(saga):
+        if awaits_approval(saga):
             self._edits_seen = len(self._shop.edits)
             self._checker.note_decision(saga.root.command_id)
             await super()._approve_if_pending(operations, saga, after)
@@ -251,11 +221,3 @@ class DatabaseSchedule(WatchedSchedule):
         if self._was_refused(review, verdict) and Verdict.ABANDON in review.verdicts:
             return Verdict.ABANDON
         return verdict
-
-
-def _awaits_approval(saga: SagaState) -> bool:
-    return any(approval.state is ApprovalState.PENDING for approval in saga.approvals)
-
-
-def _needs_person(saga: SagaState) -> bool:
-    return _awaits_approval(saga) or any(each.closed_at_ms is None and each.verdict is None for each in saga.reviews)
