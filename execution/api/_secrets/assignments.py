@@ -34,6 +34,7 @@ _WORD: Final = re.compile(_QUOTED + r"""|(?P<plain>(?![{\[])(?:(?![&;,] ?[\w ]{1
 _TOKEN: Final = re.compile(_QUOTED + r"|(?P<plain>(?:[\w-]{1,32}+:)?[\w+/.~%!#$^*-]++=*+)", re.ASCII)
 _REST_OF_LINE: Final = re.compile(_QUOTED + r"|(?P<plain>(?![{\[])(?:(?![ ;&,]\w{1,32}=| #)[^\r\n])+)")
 _BLOCK: Final = re.compile(r"(?P<indent> ++)(?P<plain>.*+(?:\n(?P=indent).*+)*)")
+_DIFF_LINE: Final = re.compile(r"[ +-](?P<indent> ++)(?P<plain>[^\r\n]*+)\r?\n?")
 _ELEMENT_TEXT: Final = re.compile(r"(?P<plain>[^<>\n]++)</")
 _LINE_START: Final = re.compile(r"(?:\A|\n)[ \t]*+(?:[-+] *+|export |ENV |:)?\Z")
 _LINE_END: Final = re.compile(r"[ \t;]{0,16}+(?:[\r\n#]|\Z)")
@@ -61,6 +62,10 @@ def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
         before = text[max(0, start - _LOOK_BACK_CHARS) : start]
         if separator.lastgroup == "assigned" and (items := _LIST.match(text, separator.end())):
             yield from _random_items(name, items, is_data=is_data)
+        if separator.lastgroup == "block" and (lines := _block_in_diff(name, before, separator)):
+            yield from (each.span("plain") for each in lines if is_secret_value(name, each["plain"], is_data=is_data))
+            position = lines[-1].end()
+            continue
         value = _value_after(name, before, separator, is_data=is_data)
         if value is None or before.endswith("checksum/"):
             continue
@@ -70,6 +75,17 @@ def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
             position = value.end()
     if is_data:
         yield from _generated_keys(text)
+
+
+def _block_in_diff(name: str, before: str, separator: re.Match[str]) -> list[re.Match[str]]:
+    """Return the lines of a YAML block if a diff adds or removes one of them. Each line starts with its mark."""
+    column = len(before.rpartition("\n")[2]) + name.startswith("-")
+    lines = []
+    position = separator.end()
+    while column and (line := _DIFF_LINE.match(separator.string, position)) and len(line["indent"]) >= column:
+        lines.append(line)
+        position = line.end()
+    return lines if any(line[0][0] != " " for line in lines) else []
 
 
 def _random_items(name: str, items: re.Match[str], *, is_data: bool) -> Iterator[Span]:

@@ -248,3 +248,17 @@ def test_random_values_that_activate_or_invite_are_secret():
     assert judge_values("activation", ["by email", "by an administrator"]).secrecy is Secrecy.ORDINARY
     assert judge_values("invitation_id", links, container="invitations").secrecy is Secrecy.SECRET
     assert judge_values("invitation_id", links, container="guests", is_key=True).secrecy is Secrecy.ORDINARY
+
+
+@pytest.mark.parametrize(
+    "diff",
+    [
+        " db:\n   password: |\n-    Tr0ub4dor-old\n+    Tr0ub4dor-new\n   host: db1\n",
+        "-password: |\n-  Tr0ub4dor-old\n host: db1\n",
+        "   password: >-\n     Tr0ub4dor-kept\n+    Tr0ub4dor-new\n+  host: db1\n",
+    ],
+)
+def test_a_yaml_block_is_masked_in_a_diff(diff):
+    masked = mask_credentials(diff)
+    assert "Tr0ub4dor" not in masked
+    assert "host: db1" in masked
