@@ -20,7 +20,6 @@ from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._commands.saved_values import SavedValues, calls_while_waiting, load_saved_values
 from execution.store.connection import Connection
-from execution.text._changed_lines import changes_same_place
 
 _PART_CHARS: Final = 12
 
@@ -96,6 +95,8 @@ def _may_follow(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], own:
     earlier = Reading.of(own.approved_value)
     if earlier.digest != approved[STATE_FIELD]:  # only a digest of it was saved
         return False
+    from execution.text._changed_lines import changes_same_place  # only workers get here
+
     signed = watch.sides(ctx, earlier)
     return all(isinstance(text, str) for text in (*signed, *now)) and changes_same_place(signed, now)
 

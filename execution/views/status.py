@@ -19,6 +19,7 @@ from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
 from execution.core._calls.attachments import is_erased, unsealed_saga
+from execution.core._calls.batches import has_stopped_early, runs_in_batches
 from execution.core._person import person_of
 from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
@@ -52,7 +53,6 @@ from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views._batches import with_batch_status, with_partial_undos
 from execution.views._change_requests import with_change_request
 from execution.views._connector_status import with_connector_status
 from execution.views._group_status import with_group_status
@@ -187,8 +187,11 @@ class StatusReader:
             return with_finished_undo(with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_connector_status(with_later_write(conn, view, saga), saga, self._catalog)
-        view = with_batch_status(view, saga, self._clock.now_ms())
-        view = with_notices(with_partial_undos(conn, view, saga), saga)
+        if runs_in_batches(saga) or has_stopped_early(root):
+            from execution.views._batches import with_batch_status, with_partial_undos
+
+            view = with_partial_undos(conn, with_batch_status(view, saga, self._clock.now_ms()), saga)
+        view = with_notices(view, saga)
         view = with_finished_undo(with_readiness(conn, view, saga, self._catalog, self._clock.now_ms()))
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))

@@ -16,7 +16,6 @@ from execution.core.states import Blocker, State
 from execution.store._approvals import pending
 from execution.store._objects.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
-from execution.views._batches import describe_count
 from execution.views.search import SearchCriteria, search
 from execution.views.titles import quoted_title
 from server._history.lookup import find_status
@@ -172,6 +171,8 @@ def _format_state(view: CommandView) -> str:
     if view.undone_by:
         return f"{view.state}, undone"
     if view.progress:
+        from execution.views._batches import describe_count
+
         return f"{view.state} ({describe_count(view.progress)})"
     if view.done and view.ending in ("withdrawn", "rejected", "cancelled"):
         return f"{view.state}, {view.ending}"
