@@ -898,7 +898,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=79),
     "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
     "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=52),
-    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=837),
+    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=43),
     "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=1118),
     "eager": _of(makes_a_batch_for_every_request, Invariant.GHOSTS_KNOWN, world=BatchWorld),
     "dismissive": _of(fails_after_some_batches, Invariant.UNWOUND_IS_TRUE, world=BatchWorld),
