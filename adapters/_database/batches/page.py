@@ -14,6 +14,7 @@ from adapters._database.batches.terms import Terms, schema_digest, with_margin
 from adapters._database.batches.undo_outlook import obstacle, space_note
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker
+from adapters._database.preview.forecast import unlisted_triggers
 from adapters._database.preview.overwritten_columns import overwrite_notes
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, counted_entry, list_changes
@@ -27,6 +28,7 @@ NOT_ATOMIC: Final = (
     "This runs in batches, and is not atomic. The application sees it partly done, and a cancellation or an error "
     "leaves the finished batches in place."
 )
+_SQL_CHARS_MAX: Final = 1_000
 _MEANWHILE: Final = (
     "Each batch applies the statement to the rows as they are then. A row that no longer matches is skipped. A row "
     "that has come to match is changed if it is in the range and its batch is still to come. No row is changed twice."
@@ -76,10 +78,10 @@ async def _describe(database: Database, found: Assessment, *, is_for_agent: bool
     return Preview(
         replace(
             listed,
-            summary=(*found.survey.summary, _limits(found, terms)),
+            summary=(*found.survey.summary, _limits(found, terms), _statement(found)),
             notes=tuple(dict.fromkeys([*_notes(found, is_undoable=not reason), *listed.notes])),
             is_complete=effect.has_exact_counts and not target.triggers,
-            unlisted="It also runs triggers." if target.triggers else "",
+            unlisted=unlisted_triggers(target.triggers),
         ),
         state=asdict(terms),
         facts=_facts(found),
@@ -109,6 +111,12 @@ def _limits(found: Assessment, terms: Terms) -> str:
     first, last = (display.row_name(found.sample.dialect, table, row) for row in ends)
     cascades = f", and {with_margin(terms.cascaded):,} more that foreign keys delete" if terms.cascaded else ""
     return f"The approval covers at most {rows(with_margin(terms.rows))} from {first} to {last}{cascades}."
+
+
+def _statement(found: Assessment) -> str:
+    """A statement can single out a row that neither the sample nor the totals would show."""
+    sql = display.shortened(str(found.target.screened.statement.text), _SQL_CHARS_MAX)
+    return f"Only the first and last rows are shown, so read the statement too: {sql}"
 
 
 def _notes(found: Assessment, *, is_undoable: bool) -> list[str]:

@@ -195,7 +195,7 @@ async def describe(database: Database, found: Forecast, earlier: Overlay) -> Pre
         effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
         for effect in found.effects
     )
-    listed = replace(listed, unlisted=_unlisted_triggers(found))
+    listed = replace(listed, unlisted=unlisted_triggers(found.triggers))
     return Preview(
         replace(listed, is_complete=is_complete, notes=tuple(dict.fromkeys([*notes, *listed.notes]))),
         state=found.state,
@@ -223,9 +223,9 @@ def _undo_notes(found: Forecast) -> list[str]:
     return notes
 
 
-def _unlisted_triggers(found: Forecast) -> str:
+def unlisted_triggers(triggers: dict[Trigger, Table]) -> str:
     """Name the first triggers, as the reason why more may change than is listed."""
-    names = [f"{each.kind} {each.name} on {table.label}" for each, table in found.triggers.items()]
+    names = [f"{each.kind} {each.name} on {table.label}" for each, table in triggers.items()]
     if len(names) > _TRIGGERS_NAMED_MAX:
         names[_TRIGGERS_NAMED_MAX:] = [f"{len(names) - _TRIGGERS_NAMED_MAX} more"]
     return f"It also runs {display.joined(names)}." if names else ""

@@ -22,6 +22,7 @@ async def test_the_database_sums_up_rows_that_the_page_does_not_show(db):
         "other is between 101 and 500",
         "at most 404 rows from item 101 to item 500",
         "about 1 MB",
+        "SET n = n * 2",
     ):
         assert fact in change.text
     assert sum(each.count for each in change.changes) == 400
