@@ -65,6 +65,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "typing:Any",
         "weakref:WeakValueDictionary",
     ),
+    "execution.engine.orchestrator": ("execution.core.states:Phase",),
     "execution.engine.reauthorization": (
         "execution.engine.leased_saga:LeasedSaga",
         "execution.engine.leased_saga:WorkerContext",
