@@ -38,6 +38,8 @@ _JSON_CHARACTER: Final = re.compile(r"\\u[0-9a-fA-F]{4}|\\[\"\\/bfnrt]|.", re.S)
 _STRING_OR_KEY: Final = re.compile(rf"({_STRING})(\s*+:)?", re.S)
 _DOCUMENT: Final = re.compile(r'^(?:\[*\s*\{\s*"|\[\s*"|a:\d++:\{|---)', re.M)
 _BEYOND_HEX: Final = re.compile(r"[^\0\d a-f:.+-]")
+_SHORT_NUMBER: Final = re.compile(r"-?[0-9.]{1,18}")
+"""It is too short for any form of secret. Most keys and amounts of a large change are such numbers."""
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _SAME_DIGITS: Final = str.maketrans("123456789", "000000000")
 _NESTED_CHARS_MIN: Final = 8
@@ -96,6 +98,8 @@ class Masker:
         """Return the secrets of a value, in order and without overlaps."""
         if any(self.is_secret(name, text, is_setting=True) for name in settings):
             return [Span(0, len(text))]
+        if not settings and _SHORT_NUMBER.fullmatch(text):
+            return _merged([Span(*each) for each in self.known.spans(text)])
         found: list[Span] = []
         exempt: list[Span] = []
         for span, is_secret in self._named(text):

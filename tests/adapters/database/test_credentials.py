@@ -52,6 +52,13 @@ def test_only_the_secret_of_a_document_is_masked(text, masked):
     assert Masker().value(text) == masked.replace("#", MASK)
 
 
+def test_a_number_is_masked_only_if_it_is_a_known_secret_or_its_setting_is_one():
+    masker = Masker()
+    masker.known.add(["482913"])
+    assert [masker.value(text) for text in ("482913", "482914", "-12.50")] == [MASK, "482914", "-12.50"]
+    assert masker.value("482914", ["smtp_password"]) == MASK
+
+
 def test_switches_counts_prose_and_settings_about_secrets_stay_readable():
     document = {"total_tokens": 12345, "password": "", "secret": True, "key": "color", "token_type": "bearer"}
     for text in (json.dumps(document), "My password: forgotten", 's:4:"type";s:8:"password";s:5:"label";'):
