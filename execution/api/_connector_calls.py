@@ -224,7 +224,8 @@ class ConnectorBinding(BoundIntent):
             {} if projection is None else _PLANNED.setdefault(projection, {}).setdefault((self.intent.name, place), {})
         )
 
-    async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:
+    async def _run_check(self, check: Check, ports: Ports, context: StepContext, *, for_page: bool = True) -> _Finding:
+        """Only a page needs the list of all changes, which takes long to mask and compress."""
         call = await self.context(check.name, ports, context)
         try:
             preview = await self._preview(call)
@@ -234,6 +235,8 @@ class ConnectorBinding(BoundIntent):
             if preview.in_batches and (context.is_in_plan or active_projection() is not None):
                 raise Unprepared(FailureClass.BUSINESS, BATCHES_IN_PLAN, message=BATCHES_IN_PLAN_MESSAGE)
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
+                if not for_page:
+                    preview = replace(preview, changes=replace(preview.changes, all_changes=()))
                 return self._shown(call, preview).receipt()
         except UserCodeError as error:
             return CannotTell(code="check_raised" if error.is_bug else "connection_failed")
@@ -306,7 +309,7 @@ class ConnectorBinding(BoundIntent):
         signed = context.receipts.get(self.gate_name(check.name))
         if signed is not None and BATCHES_FIELD in signed.data:  # each batch enforces the approved limits
             return
-        found = await self._run_check(check, ports, context)
+        found = await self._run_check(check, ports, context, for_page=False)
         if isinstance(found, CannotTell):
             raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s, message=found.message)
         if not isinstance(found, Receipt):
