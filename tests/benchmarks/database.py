@@ -11,6 +11,7 @@ import time
 from collections import defaultdict
 
 from capabilities.keys import load_operator_key
+from execution.store._reads.rechecks import find_recheck
 from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
@@ -101,7 +102,7 @@ async def report_changes(laptop):
 
 
 async def report_page(laptop):
-    """Time a proposal until its page and the last page of its rows are rendered."""
+    """Time a proposal until its page and the last page of its rows are rendered, and the rows are compared again."""
     async with laptop.client() as client, open_installation(load_config(laptop.home)) as at:
         console = Visitor(console_app(at), f"http://remit.localhost:{at.config.settings.console.port}")
         await console.logs_in(key=load_operator_key(laptop.operator_key))
@@ -114,12 +115,19 @@ async def report_page(laptop):
                 command_id = (await reach(client, status, "AWAITING_APPROVAL"))["command_id"]
                 assert f"rises by {number + 2} in {rows:,} rows" in (await console.get(f"/approvals/{command_id}")).text
                 assert f"large {rows} " in (await console.get(f"/commands/{command_id}/changes?page={rows}")).text
+                await recheck_ended(at, command_id)
                 await call(client, "propose_undo", command_id=command_id)
 
             return run
 
         few, many = await medians_ms({f"page of {rows:,} rows": page(rows) for rows in (FEW, MANY)}, BULK_ROUNDS)
         print_ratio(f"{FEW:,} rows", many / few, at_most=15)
+
+
+async def recheck_ended(at, command_id):
+    """Opening a page makes the worker compare the rows again. The next job must not pay for that."""
+    while (await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))).is_open:
+        await asyncio.sleep(0.02)
 
 
 async def report_read(laptop, peer_command):
