@@ -31,8 +31,8 @@ def read_scopes(*, no_reads: bool, drafts: bool, objects: Collection[str] = ()) 
 def check_drafts(decision: DecisionRecord, scopes: Collection[str]) -> None:
     """Raise CommandFailed if --read-drafts asks for more than an existing decision allows."""
     if UNPUBLISHED_SCOPE in scopes and not any(each.endswith(f"/{UNPUBLISHED_SCOPE}") for each in decision.reads):
-        fix = "Open a decision for a WordPress site with --read-drafts, such as `remit up --new-access --read-drafts`."
-        message = f"Decision {decision.dec} does not allow reading drafts."
+        fix = "Give access to a WordPress site with --read-drafts, as in `remit up --new-access --read-drafts`."
+        message = f"Access {decision.dec} does not allow reading drafts."
         raise CommandFailed("reads_not_decided", message, fix, ExitCode.AUTH)
 
 

@@ -180,7 +180,7 @@ _FIXES = {
         "The command has already been repeated. Find the latest repeat with `remit ls` and use that ID."
     ),
     "revoked": (
-        "The agent, decision or client behind this command was revoked. Submit a new proposal with a valid token."
+        "The agent, access or client behind this command was revoked. Submit a new proposal with a valid token."
     ),
     "withdrawal_under_way": "A withdrawal of this article is already in progress. Find it with `remit ls`.",
     "stale_version": "The same or a newer version is already live or in progress, so there is nothing to repeat.",

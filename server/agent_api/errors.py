@@ -50,7 +50,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "it. Otherwise ask the user for a token that covers it; do not look for a workaround.",
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
         "read_not_granted": "The token does not allow reading this system. Tell the user that an operator must run "
-        "`remit up --new-access`, or issue a token under a new decision that is not limited to single objects.",
+        "`remit up --new-access`, or issue a token under new access that is not limited to single objects.",
         "call_already_made": "Some calls of the plan were made before. Remove each of them, or add its `repeat_of`.",
         "duplicate_call": "Two calls of the plan change the same object. Combine them.",
         "not_plannable": "This call cannot be part of a plan. Propose it separately.",
@@ -76,9 +76,9 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "higher `--bytes` (maximum 1 MiB). data: URLs count too; the user can upload pictures in the console.",
         "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). Ask the user to repeat "
         "their `remit token issue`, then retry.",
-        "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user. "
+        "decision_closed": "The access behind this token has expired or was closed. Stop and tell the user. "
         f"To continue, {_RENEW}. The user of a connector can connect it again.",
-        "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user. "
+        "decision_exhausted": "The access behind this token allows no more proposals. Tell the user. "
         f"To continue, {_RENEW}. The user of a connector can connect it again.",
         "too_many_open_commands": "The token's limit of unfinished commands (`--open`) is reached. Retry after one "
         "finishes; query_command_status lists them.",

@@ -59,9 +59,7 @@ def _capability_failure(error: CapabilityError) -> CommandFailed:
                 str(error.code), f"The token was not issued: its {error.field} is revoked", _BACK, ExitCode.AUTH
             )
         case IssueError(code=IssueCode.DECISION_NOT_SIGNED):
-            said = (
-                "The token was not issued: the decision has no valid signature from an operator who may open decisions"
-            )
+            said = "The token was not issued: its access has no valid signature from an operator who may give access"
             return CommandFailed(str(error.code), said, _ANEW, ExitCode.AUTH)
         case IssueError(code=IssueCode.TOKEN_TOO_LONG) | IssueError(code=IssueCode.INVALID_REQUEST, field="resources"):
             return _token_too_large_error(error)
@@ -100,5 +98,5 @@ _OS_FIXES = {
     errno.EROFS: _WRITABLE,
 }
 _BACK = "List revocations with `remit freeze ls`, and lift one with `remit reinstate KIND NAME`."
-_ANEW = "Check `remit acts`, then replace the decision using `remit access close` and `remit access open`."
-_ISSUE_FIX = "Check the decision's limits with `remit access ls`. Request less, or open a new decision."
+_ANEW = "Check `remit acts`, then replace the access using `remit access close` and `remit access open`."
+_ISSUE_FIX = "Check the limits with `remit access ls`. Request less, or give new access with `remit access open`."

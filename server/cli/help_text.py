@@ -79,7 +79,7 @@ approve COMMAND
 approve COMMAND --show
 approve COMMAND --allow-similar
 approve COMMAND --hash HASH --operator-key anna.pem
-approve --many --decision DECISION
+approve --many --access ACCESS
 request-changes COMMAND --comment "Make it 15 percent"
 reject COMMAND --because factual_error --reason "the figures are out of date"
 unapprove COMMAND --reason "the lawyer has not read it"
@@ -103,8 +103,8 @@ undo COMMAND
 repeat COMMAND --reason "the image is there now"
 access open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
 access ls
-access show DECISION
-access close DECISION
+access show ACCESS
+access close ACCESS
 rule add small --intent refund --amount cents --total 50000 --where currency=EUR
 rule add few --intent refund --count 20 --per 1h
 rule add contact --intent shop.sql --count 100 --fact statements=update --fact tables=customer \

@@ -21,5 +21,5 @@ def suggested_command(group: PendingGroup, settings: Settings) -> str:
         return f"`remit approve {group.example}`"
     low = {group.risk, lowest_risk_minimum(settings, (group.site,)).risk} == {RiskClass.LOW}
     if low and not group.several:
-        return f"`remit approve --many --decision {group.decision_id}`"
+        return f"`remit approve --many --access {group.decision_id}`"
     return f"`remit approve {group.example}` (one at a time)"

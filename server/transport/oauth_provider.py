@@ -208,7 +208,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
     async def revoke_token(self, token: AccessToken | VerifiedRefreshToken) -> None:
         """End the client's access and refresh. Its accepted commands continue."""
         await self._revoke_connector_access(token.subject or "")
-        log.info("decision %s is closed: the connector disconnected", token.subject)
+        log.info("access %s is closed: the connector disconnected", token.subject)
 
     async def _revoke_connector_access(self, decision_id: str) -> None:
         now_ms = self._at.clock.now_ms()
@@ -324,7 +324,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
         for command_id in unfinished:
             with suppress(OperationRefused):  # it has just ended
                 await self._at.operations().hold(command_id, operator="issuer", reason=reason)
-        log.warning("decision %s is closed and %d commands are on hold: %s", decision_id, len(unfinished), reason)
+        log.warning("access %s is closed and %d commands are on hold: %s", decision_id, len(unfinished), reason)
 
     def _hmac_hex(self, *parts: str) -> str:
         return hmac.new(self._secret, " ".join(parts).encode(), "sha256").hexdigest()

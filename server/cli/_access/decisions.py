@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 decisions = new_command_group("Manage what agents may propose.")
 
-DecisionArgument = Annotated[str, typer.Argument(help="Decision ID or prefix.")]
+DecisionArgument = Annotated[str, typer.Argument(help="ID or prefix from `remit access ls`.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
     list[str] | None,
@@ -73,17 +73,17 @@ def open_decision_command(
     article: ArticleOption = None,
     budget: Annotated[int, typer.Option("--tokens", min=1, help="Maximum number of tokens to issue.")] = 100,
     uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum proposals across all tokens.")] = 100,
-    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until the decision expires.")] = 7,
+    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until the access ends.")] = 7,
     evidence: Annotated[
         list[str] | None,
-        typer.Option("--evidence", help="Reference that justifies the decision, e.g. a ticket URL. Repeatable."),
+        typer.Option("--evidence", help="Reference that justifies the access, e.g. a ticket URL. Repeatable."),
     ] = None,
     risk: Annotated[
         str,
         typer.Option(
             "--risk",
             help=(
-                "low (allows `approve --many`), medium, or high (operators who open the decision or issue its "
+                "low (allows `approve --many`), medium, or high (operators who give the access or issue its "
                 "tokens cannot approve)."
             ),
         ),
@@ -95,7 +95,7 @@ def open_decision_command(
     read_drafts: ReadDraftsOption = False,
     unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
 ) -> None:
-    """Open a decision that allows an agent to make proposals."""
+    """Give an agent access to make proposals."""
     from server._access.read_grants import read_scopes
     from server._access.tokens import DecisionScope
 
@@ -121,11 +121,11 @@ def open_decision_command(
 
 @decisions.command("ls")
 def list_decisions(
-    ended: Annotated[bool, typer.Option("--all", help="Include closed and expired decisions.")] = False,
+    ended: Annotated[bool, typer.Option("--all", help="Include closed and expired access.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """List open decisions, newest first."""
+    """List agents' current access, newest first."""
     from execution.store._access import authority
 
     async def run_list_decisions(at: Installation) -> None:
@@ -135,7 +135,7 @@ def list_decisions(
         found = [_decision_json(decision, now_ms) for decision in known]
         cells = [(d["decision_id"], d["opened_by"], " ".join(d["resources"]), d["tokens"], d["state"]) for d in found]
         Output(as_json).show(
-            {"decisions": found}, render_table(["decision", "opened by", "resources", "tokens", "state"], cells)
+            {"decisions": found}, render_table(["access", "opened by", "resources", "tokens", "state"], cells)
         )
 
     with_installation(home, run_list_decisions)
@@ -143,7 +143,7 @@ def list_decisions(
 
 @decisions.command("show")
 def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Show a decision's scope, limits and usage."""
+    """Show the scope, limits and usage of an agent's access."""
 
     async def run_show_decision(at: Installation) -> None:
         data = _decision_json(await require_decision(at, decision_id), at.clock.now_ms())
@@ -156,7 +156,7 @@ def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_jso
 def close(
     decision_id: DecisionArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
-    """Close a decision, blocking new tokens and proposals. Accepted commands continue; `remit revoke` stops them."""
+    """End access, blocking new tokens and proposals. Accepted commands continue; `remit revoke` stops them."""
     from execution.store._access import authority
 
     async def run_close(at: Installation) -> None:
@@ -218,8 +218,8 @@ async def require_decision(at: Installation, decision_id: str) -> StoredDecision
     if found is None:
         raise CommandFailed(
             "decision_not_found",
-            f"Decision {decision_id} was not found.",
-            "Run `remit access ls --all` to list decisions.",
+            f"Access {decision_id} was not found.",
+            "Run `remit access ls --all` to list the IDs.",
         )
     return found
 

@@ -65,8 +65,8 @@ def revoke(
 
     Takes effect before each affected command's next write.
 
-    For a token, decision, agent or client, unpublished commands are rolled back. Published commands finish the steps
-    that need no new authorization, and a review opens for the rest.
+    For a token, decision (an ID from `remit access ls`), agent or client, commands are rolled back. Those past their
+    point of no return finish the steps that need no new authorization, and a review opens for the rest.
 
     For a key or tenant, all affected commands pause, including rollbacks, until you run `remit reinstate`.
     """

@@ -70,10 +70,7 @@ DecisionOption = Annotated[
     typer.Option(
         "--access",
         "--decision",
-        help=(
-            "Issue under an existing decision (an operator's signed permission for an agent) instead of a"
-            " new one. `remit access ls` lists the IDs."
-        ),
+        help="Issue under access that the agent already has. `remit access ls` lists the IDs.",
     ),
 ]
 EffectsOption = Annotated[
@@ -107,7 +104,7 @@ _BytesOption = Annotated[
 ]
 WatchOption = Annotated[
     bool,
-    typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit access ls`)."),
+    typer.Option("--watch", help="Keep renewing the token file until its access ends (see `remit access ls`)."),
 ]
 TtlOption = Annotated[
     str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
@@ -153,7 +150,7 @@ def issue(
     table: TableOption = None,
     until: UntilOption = None,
 ) -> None:
-    """Issue a token for an agent. Opens a new decision unless you pass --decision."""
+    """Issue a token for an agent. Gives it new access unless you pass --access."""
     from server._access.read_grants import read_scopes
     from server._access.tokens import DecisionScope
 
@@ -282,7 +279,7 @@ class TokenOutput:
         if self.host is not None:
             self._show_configuration(at, self.host, data)
         elif self.out is None and not self.as_json:
-            output.note(f"{claims.jti} for {claims.sub}, decision {claims.dec}")
+            output.note(f"{claims.jti} for {claims.sub}, access {claims.dec}")
             print(raw)
         else:
             output.show(data, render_document(data | told))
@@ -419,8 +416,8 @@ def check_agent(decision: DecisionRecord, agent: str) -> None:
 
     if decision.agent != agent_subject(agent):
         bare = decision.agent.removeprefix("agent:")
-        fix = f"Use --agent {bare}, or another decision (`remit access ls`)."
-        raise CommandFailed("agent_differs", f"Decision {decision.dec} belongs to agent {bare}.", fix, ExitCode.AUTH)
+        fix = f"Use --agent {bare}, or other access (`remit access ls`)."
+        raise CommandFailed("agent_differs", f"Access {decision.dec} belongs to agent {bare}.", fix, ExitCode.AUTH)
 
 
 def warn_about_operators(at: Installation, wanted: DecisionScope) -> None:
@@ -450,14 +447,14 @@ def _token_request(
         allowed = ", ".join(item.intent.value for item in decision.permissions)
         raise CommandFailed(
             "intent_not_decided",
-            f"Decision {decision.dec} allows only {allowed or 'status queries'}.",
-            "Change --intent, or choose another decision from `remit access ls`.",
+            f"Access {decision.dec} allows only {allowed or 'status queries'}.",
+            "Change --system, or choose other access from `remit access ls`.",
             ExitCode.AUTH,
         )
     if wanted.unpublish and not decision.may_unpublish:
-        fix = "Remove --unpublish, or use a decision that was opened with --intent publish and --unpublish."
+        fix = "Remove --unpublish, or use access that was opened with --system publish and --unpublish."
         raise CommandFailed(
-            "intent_not_decided", f"Decision {decision.dec} does not allow unpublishing.", fix, ExitCode.AUTH
+            "intent_not_decided", f"Access {decision.dec} does not allow unpublishing.", fix, ExitCode.AUTH
         )
     return TokenRequest(
         client_id=f"mcp-host:{wanted.agent}",

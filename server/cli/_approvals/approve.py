@@ -73,7 +73,7 @@ def approve(
     full: FullOption = False,
     many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
     decision: Annotated[
-        str | None, typer.Option("--decision", help="With --many: filter by an ID from `remit access ls`.")
+        str | None, typer.Option("--access", "--decision", help="With --many: filter by an ID from `remit access ls`.")
     ] = None,
     agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
     site: Annotated[
@@ -95,7 +95,7 @@ def approve(
             "usage", "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
         )
     if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
-        fix = "The options --decision, --agent, --site and a repeated --hash require --many."
+        fix = "The options --access, --agent, --site and a repeated --hash require --many."
         raise CommandFailed("usage", "Specify either one command ID or --many.", fix, ExitCode.USAGE)
     if command is not None:
         content_hash = next(iter(hashes or ()), None)

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 _WHY: Final = {
-    "risk_not_low": "its decision or [policy] rates it above low risk; select several in the console instead",
+    "risk_not_low": "its agent's access or [policy] rates it above low risk; select several in the console instead",
     "needs_own_look": "it has content warnings that this list cannot show",
     "out_of_date": "it is out of date, so nothing would be written",
     "follows_outdated_call": "it may depend on an earlier call that is out of date",

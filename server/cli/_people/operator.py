@@ -42,7 +42,7 @@ PasskeyOption = Annotated[
     str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit people ls --passkeys`).")
 ]
 INVITATION_S_MAX: Final = 30 * 86_400
-_NO_LONGER_VALID: Final = "Approvals, rules and decisions signed by this {} are no longer valid."
+_NO_LONGER_VALID: Final = "Approvals, rules and agents' access signed by this {} are no longer valid."
 
 
 operator.command("add-phone")(add_phone)

@@ -158,7 +158,7 @@ class TokenRenewal:
         at.store.outage.succeeded("renewal")
         before, self._reported = self._reported, self.problem
         if self.problem is None and before is not None:
-            log.info("Agent %s has access again, under decision %s.", self.agent, decision_id)
+            log.info("Agent %s has access again, with the ID %s.", self.agent, decision_id)
         elif self.problem != before:
             log.warning("The token of agent %s is not being renewed. %s", self.agent, self.problem)
 
@@ -220,6 +220,6 @@ class TokenRenewal:
             again = f"`remit up --agent {self.agent} --new-access`"
             if error.code not in (IssueCode.DECISION_NOT_FOUND, IssueCode.DECISION_NOT_SIGNED):
                 again += " or open the console's Access page"
-            return f"Decision {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."
+            return f"Access {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."
         failure = as_failure(error)
         return f"{failure.message.rstrip('.')}. {failure.fix}"

@@ -193,7 +193,7 @@ def _render_audit_findings(report: AuditReport) -> list[RenderableType]:
     if any(finding.kind == "ORPHAN" for finding in report.findings):
         hint = (
             "An ORPHAN has a Remit marker but no command in this journal. Inspect it in its system. To record a "
-            "decision, run `remit audit --open-reviews`, then `remit review ls --kind ORPHAN`."
+            "ruling, run `remit audit --open-reviews`, then `remit review ls --kind ORPHAN`."
         )
         shown.append(text_line(advice_with_home(hint)))
     return shown

@@ -86,7 +86,7 @@ async def test_similar_approval_requests_are_grouped_without_hiding_others(world
     assert len(listed["commands"]) == 9
     told = (await office.asks("ls", as_json=False)).stdout
     assert f"`remit approve {other} --home {office.home}`" in told
-    assert f"`remit approve --many --decision {PROPOSER.decision_id} --home {office.home}`" in told
+    assert f"`remit approve --many --access {PROPOSER.decision_id} --home {office.home}`" in told
     assert f"`remit approve {listed['waiting'][2]['example']} --home" in told, "--many excludes two-person approvals"
     assert (told.count("flood-"), "and 3 more" in told) == (5, True)
 
