@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 RENEW_BEFORE_S: Final = 120
+_ACCESS_DAYS: Final = 7
 
 tokens = new_command_group("Issue, list and inspect agent tokens.")
 
@@ -175,7 +176,9 @@ def issue(
     }
     effects_s = None if effects is None else _parse_effects_duration_s(effects)
     target = install_target(host, install, install_in)
-    shown = TokenOutput(out=out, host=host, way=way, url=url, as_json=as_json, target=target, brief=brief)
+    shown = TokenOutput(
+        out=out, host=host, way=way, url=url, as_json=as_json, target=target, brief=brief, is_watched=watch
+    )
 
     async def run_issue(at: Installation) -> None:
         intents = () if query_only else await _chosen_intents(at, intent, decision)
@@ -234,6 +237,7 @@ class TokenOutput:
     as_json: bool
     target: Path | None = None
     brief: bool | None = None
+    is_watched: bool = False
 
     @property
     def _expiry_warning(self) -> str:
@@ -301,7 +305,7 @@ class TokenOutput:
             return
         print(done.summary() if done else format_configuration(host, entry))
         add = "" if done else f"Add this to {FILES[host]}. "
-        renew = "; use --watch to keep renewing it."
+        renew = "; this command keeps renewing it." if self.is_watched else "; use --watch to keep renewing it."
         if self._expiry_warning:
             renew = f". {self._expiry_warning} Use `--transport connect` instead."
         output.note(f"{add}The token in {self.out} expires at {format_timestamp(data['expires'] * 1_000)}{renew}")
@@ -367,8 +371,9 @@ async def _issue_token(
         check_approvers(at, wanted, (who.by,), limits["approvals"])
     warn_about_operators(at, wanted)
     if named is None:
+        budget = issuing.TOKENS_DEFAULT + (_renewals_needed(at, wanted, limits["ttl_s"]) if watch else 0)
         opened = await sign_and_record_decision(
-            who, wanted, tokens=issuing.TOKENS_DEFAULT, uses=max(issuing.USES_DEFAULT, limits["uses"]), days=7
+            who, wanted, tokens=budget, uses=max(issuing.USES_DEFAULT, limits["uses"]), days=_ACCESS_DAYS
         )
         named = opened.decision_id
     while True:
@@ -392,6 +397,13 @@ async def _issue_token(
         due_s = at.clock.boot_s() + renewal_delay_s(limits["ttl_s"])
         while (left_s := due_s - at.clock.boot_s()) > 0:  # noqa: ASYNC110 (one long timer would pause during sleep)
             await asyncio.sleep(min(left_s, 1))
+
+
+def _renewals_needed(at: Installation, wanted: DecisionScope, ttl_s: int) -> int:
+    """Return how many tokens --watch issues before new access ends."""
+    until_s = wanted.limits.until_s
+    lasts_s = until_s - at.clock.now_ms() // 1000 if until_s else _ACCESS_DAYS * 86_400
+    return int(lasts_s / renewal_delay_s(ttl_s))
 
 
 def _parse_effects_duration_s(text: str) -> int:

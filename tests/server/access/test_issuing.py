@@ -184,3 +184,15 @@ def test_a_watched_token_is_not_renewed_under_a_decision_that_was_changed_meanwh
     assert (ended.code, "decision_not_signed" in ended.stdout) == (4, True), ended.stdout
     (only,) = desk.remit("token", "ls").document["tokens"]
     assert only["dec"] == decision
+
+
+@pytest.mark.parametrize(("options", "days"), [((), 7), (("--until", "90d"), 90)])
+def test_new_access_for_a_watched_token_has_enough_tokens_until_its_end(desk: Desk, options, days) -> None:
+    ending = "UPDATE decisions SET closed_at_ms = opened_at_ms"
+    changed(desk.home, f"CREATE TRIGGER ending AFTER UPDATE OF tokens_issued ON decisions BEGIN {ending}; END")
+    words = ("token", "issue", "--agent", "nightly", "--out", str(desk.home / "tokens" / "nightly"), "--watch")
+    assert "decision_closed" in desk.remit(*words, "--ttl", "1s", *options).stdout
+    with contextlib.closing(sqlite3.connect(load_config(desk.home).database)) as journal:
+        ((tokens,),) = journal.execute("SELECT tokens_max FROM decisions")
+    renewals = days * 86_400 * 2
+    assert renewals <= tokens <= renewals + 1_000
