@@ -126,7 +126,10 @@ async def report_page(laptop):
 
 async def recheck_ended(at, command_id):
     """Opening a page makes the worker compare the rows again. The next job must not pay for that."""
-    while (await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))).is_open:
+    while True:
+        recheck = await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))
+        if not recheck.is_open:
+            return
         await asyncio.sleep(0.02)
 
 
