@@ -1,9 +1,12 @@
 """A bot on a shared server behind nginx, with `remit connect` and with the MCP SDK's own OAuth client."""
 
+import json
 import re
 import sqlite3
+import subprocess
 import sys
 from contextlib import closing
+from pathlib import Path
 
 import httpx2
 import pytest
@@ -15,6 +18,7 @@ from mcp.client.streamable_http import streamable_http_client
 from tests.desk import Desk
 from tests.e2e.test_team_guide import READ, credit_proposal, is_refused, propose, succeeds
 from tests.operators import key_of
+from tests.repo.tree import ROOT
 from tests.testbeds.shared_server import shared_server
 
 pytestmark = pytest.mark.services
@@ -89,3 +93,15 @@ async def test_a_bot_works_without_a_browser_for_its_owner_until_it_is_removed(t
         await is_refused(job, *READ, code="sign_in_needed")
         await is_refused(job, *credit_proposal(4), code="sign_in_needed")
     assert [each["name"] for each in (await desk.asks("bot", "ls")).document["bots"]] == ["report"]
+
+
+def test_the_guides_script_proposes_a_change_as_a_bot(team):
+    desk, server = team
+    bot = desk.remit("bot", "add", "nightly", "--owner", "ann", "--system", "shop", "--until", "90d").document
+    (script,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/access.md").read_text(), re.DOTALL)
+    script = script.replace('"https://remit.example.org/mcp"', f'"{server.url}/mcp", "--ca", "{server.certificate}"')
+    variables = {"PATH": str(Path(sys.executable).parent), "REMIT_BOT_KEY": bot["private_key"]}
+    done = subprocess.run([sys.executable, "-c", script], env=variables, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stderr
+    status = desk.remit("status", json.loads(done.stdout)["command_id"]).document
+    assert (status["state"], status["person"]) == ("AWAITING_APPROVAL", "ann")
