@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from execution.text.timestamps import format_timestamp
+from server.cli._access.limits import describe_limits
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
@@ -30,9 +32,11 @@ if TYPE_CHECKING:
     from server._access.tokens import DecisionScope
     from server.installation import Installation
 
-decisions = new_command_group("Manage what agents may propose.")
+_OWN_COMMANDS: Final = "command/by-agent/"
 
-DecisionArgument = Annotated[str, typer.Argument(help="ID or prefix from `remit access ls`.")]
+decisions = new_command_group("Manage what agents may read and propose.")
+
+DecisionArgument = Annotated[str, typer.Argument(metavar="ACCESS", help="ID or prefix from `remit access ls`.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
     list[str] | None,
@@ -133,10 +137,8 @@ def list_decisions(
         open_at_ms = None if ended else now_ms
         known = await at.store.read(lambda conn: authority.list_decisions(conn, at.tenant, open_at_ms=open_at_ms))
         found = [_decision_json(decision, now_ms) for decision in known]
-        cells = [(d["decision_id"], d["opened_by"], " ".join(d["resources"]), d["tokens"], d["state"]) for d in found]
-        Output(as_json).show(
-            {"decisions": found}, render_table(["access", "opened by", "resources", "tokens", "state"], cells)
-        )
+        columns = ["access", "agent", "covers", "until", "tokens issued", "state", "given by"]
+        Output(as_json).show({"decisions": found}, render_table(columns, list(map(_listed_cells, found))))
 
     with_installation(home, run_list_decisions)
 
@@ -147,7 +149,9 @@ def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_jso
 
     async def run_show_decision(at: Installation) -> None:
         data = _decision_json(await require_decision(at, decision_id), at.clock.now_ms())
-        Output(as_json).show(data, render_document(data))
+        readable = {"access": data["decision_id"], "agent": _agent_of(data), "covers": _coverage_of(data)}
+        rest = {name: value for name, value in data.items() if name not in ("decision_id", "open")}
+        Output(as_json).show(data, render_document(readable | rest))
 
     with_installation(home, run_show_decision)
 
@@ -244,6 +248,38 @@ def _decision_json(found: StoredDecision, now_ms: int) -> dict[str, Any]:
         "open": state == "open",
         "closed_by": found.closed_by,
     }
+
+
+def _listed_cells(data: Mapping[str, Any]) -> tuple[str, ...]:
+    return (
+        data["decision_id"],
+        _agent_of(data),
+        _coverage_of(data),
+        format_timestamp(data["valid_until_ms"]),
+        data["tokens"],
+        data["state"],
+        data["opened_by"].removeprefix("operator:"),
+    )
+
+
+def _resources_of(data: Mapping[str, Any]) -> list[str]:
+    """`remit doctor` sends people here to look at a row that was altered, which may hold anything."""
+    listed = data["resources"]
+    return list(map(str, listed if isinstance(listed, list) else [listed]))
+
+
+def _agent_of(data: Mapping[str, Any]) -> str:
+    return " ".join(each.removeprefix(_OWN_COMMANDS) for each in _resources_of(data) if each.startswith(_OWN_COMMANDS))
+
+
+def _coverage_of(data: Mapping[str, Any]) -> str:
+    """Return the resources, with a limit on writes in words. The agent and the end date are shown by themselves."""
+    from capabilities._access_limits import AccessLimits
+
+    writes = [each for each in _resources_of(data) if each.startswith("limit:write")]
+    limit = describe_limits(AccessLimits.of_decision(writes))
+    covered = " ".join(each for each in _resources_of(data) if not each.startswith((_OWN_COMMANDS, "limit:")))
+    return f"{limit}; {covered}" if limit else covered or "its own commands' status"
 
 
 def parse_agent_name(name: str) -> str:

@@ -286,7 +286,8 @@ class TokenOutput:
             output.note(f"{claims.jti} for {claims.sub}, access {claims.dec}")
             print(raw)
         else:
-            output.show(data, render_document(data | told))
+            readable = {"access" if name == "decision_id" else name: value for name, value in (data | told).items()}
+            output.show(data, render_document(readable))
 
     def _show_configuration(self, at: Installation, host: McpHost, data: dict[str, Any]) -> None:
         from server._clients.files import install

@@ -196,3 +196,10 @@ def test_new_access_for_a_watched_token_has_enough_tokens_until_its_end(desk: De
         ((tokens,),) = journal.execute("SELECT tokens_max FROM decisions")
     renewals = days * 86_400 * 2
     assert renewals <= tokens <= renewals + 1_000
+
+
+def test_altered_access_can_still_be_listed_and_shown(desk: Desk) -> None:
+    decision = desk.remit(*OPEN).document["decision_id"]
+    changed(desk.home, FORGED["no decision at all"])
+    for words in (("ls",), ("show", decision)):
+        assert decision in desk.remit("access", *words, as_json=False).stdout

@@ -141,6 +141,17 @@ async def test_after_the_end_date_a_person_neither_reads_nor_writes_nor_approves
     assert "untrusted" in await agent.send(*READ)
 
 
+async def test_the_list_of_access_names_each_agent_and_says_which_is_read_only(team):
+    ids = {}
+    for name, options in {"analyst": ("--read-only",), "editor": ()}.items():
+        _, claims, _ = await limited_agent(team, name, *options)
+        ids[name] = claims.dec
+    lines = (await team.run("access", "ls", as_json=False)).stdout.splitlines()
+    rows = {name: line for line in lines for name in ids if line.split()[:2] == [ids[name], name]}
+    assert {name: "read-only" in row for name, row in rows.items()} == {"analyst": True, "editor": False}
+    assert "read-only" in (await team.run("access", "show", ids["analyst"], as_json=False)).stdout
+
+
 async def test_a_tokens_end_date_bounds_its_decision_its_lifetime_and_its_commands(team):
     _, claims, _ = await limited_agent(team, "short", "--until", "5m")
     decision = (await team.run("decision", "show", claims.dec)).document
