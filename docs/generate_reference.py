@@ -174,6 +174,17 @@ def intent_keys() -> Iterator[str]:
         yield table(("Key", "Default", "Meaning"), intent_table_keys(model))
 
 
+def argument_names(argument: Any) -> list[str]:
+    flags = (*argument.opts, *argument.secondary_opts)
+    return [flag if flag[0] == "-" else argument.metavar or flag.upper() for flag in flags]
+
+
+def numeric_default(argument: Any) -> str:
+    """The help shows such a default beside its text, and not in it."""
+    is_shown = type(argument.default) in (int, float) and "default" not in (argument.help or "").lower()
+    return f" Default: {argument.default:g}." if is_shown else ""
+
+
 def cli() -> Iterator[str]:
     yield "# Command-line reference"
     yield "`--home DIR` selects the home and `--json` prints JSON."
@@ -185,8 +196,8 @@ def cli() -> Iterator[str]:
         yield inspect.cleandoc(command.help or "").replace("\b\n", "")
         rows = [
             (
-                ", ".join(f"`{flag if flag[0] == '-' else flag.upper()}`" for flag in (*one.opts, *one.secondary_opts)),
-                getattr(one, "help", None) or "",
+                ", ".join(f"`{flag}`" for flag in argument_names(one)),
+                (getattr(one, "help", None) or "") + numeric_default(one),
             )
             for one in command.params
             if one.opts[0] not in COMMON_OPTIONS and not getattr(one, "hidden", False)

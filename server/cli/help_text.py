@@ -45,6 +45,7 @@ service status
 service uninstall
 serve --http
 token issue --agent writer --site blog --uses 5 --open 5 --for claude-code
+token issue --agent analyst --system shop --read-only --out analyst.token
 token issue --agent anna --query-only --any --out anna.token
 token header remit-home/tokens/writer
 token inspect remit-home/tokens/writer

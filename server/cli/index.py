@@ -60,7 +60,7 @@ SECTIONS: Final = {
         "people": CommandIndexEntry("_people.people", "Invite people, and manage their roles and passkeys."),
         "bot": CommandIndexEntry("_people.bot", "Add and manage bots, such as CI jobs, on a shared server."),
         "sso": CommandIndexEntry("_people.sso", "Let people sign in through an OpenID Connect provider."),
-        "access": CommandIndexEntry("_access.decisions", "Manage what agents may propose."),
+        "access": CommandIndexEntry("_access.decisions", "Manage what agents may read and propose."),
         "rule": CommandIndexEntry("_approvals.rule", "Manage rules that approve within limits."),
         "reauthorize": CommandIndexEntry("_access.revoke", "Renew a command's expired authorization."),
         "revoke": CommandIndexEntry("_access.revoke", "Revoke a token, decision, agent, client, key or tenant."),

@@ -186,7 +186,7 @@ def _show_home(
         print(
             "\nNext, start Remit and connect your MCP client:\n"
             f"  remit up --for claude-desktop --install{home_option}\n"
-            "--for also accepts claude-code, codex, cursor, gemini and vscode."
+            "--for also accepts claude-code, codex, cursor, gemini, opencode and vscode."
         )
 
 
