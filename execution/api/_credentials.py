@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import cache
 from itertools import repeat
@@ -13,6 +15,11 @@ from execution.api._secrets.key_files import Span, credential_spans
 CREDENTIAL_MASK: Final = "[redacted:credential]"
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 
+_LONG_TEXT_CHARS: Final = 32_768
+_REMEMBERED_SPANS_MAX: Final = 10_000
+_recent_scans: Final[deque[tuple[bytes, str, tuple[Span, ...]]]] = deque(maxlen=16)
+"""The digest, name and spans of the latest long texts. The texts are not kept, because they may hold secrets."""
+
 
 def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
     """Return the start and end of each secret in a value or a document, in order and without overlaps.
@@ -22,7 +29,21 @@ def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
         name: The column, setting or variable that holds the text. With a name, the text counts as data, where a plain
             word can be a password and a long random value is a secret. Without one, it may be prose or source code.
     """
-    return _merged(_scanner()(text, name))
+    return _merged(_scan(text, name))
+
+
+def _scan(text: str, name: str) -> Iterable[Span]:
+    """Scan a long text only once, although its preview, its write and its undo each ask several times."""
+    if len(text) < _LONG_TEXT_CHARS:
+        return _scanner()(text, name)
+    digest = hashlib.sha256(text.encode(errors="surrogatepass")).digest()
+    for known_digest, known_name, spans in _recent_scans.copy():  # another thread may append
+        if known_digest == digest and known_name == name:
+            return spans
+    spans = tuple(_scanner()(text, name))
+    if len(spans) <= _REMEMBERED_SPANS_MAX:
+        _recent_scans.append((digest, name, spans))
+    return spans
 
 
 @cache
@@ -74,4 +95,4 @@ def _replaced(text: str, spans: Iterable[Span], masks: Iterable[str]) -> str:
 
 def contains_credential(text: str) -> bool:
     """Whether `mask_credentials` would change the text."""
-    return any(_scanner()(text, ""))
+    return any(_scan(text, ""))

@@ -15,7 +15,10 @@ _START: Final = re.compile(r'\s*+[\[{"]')
 _STRING: Final = re.compile(r'"((?:[^"\\\n]++|\\.)*)(?:"|\\?\Z)')
 _BETWEEN: Final = re.compile(r"(?:[\s\[\]{},:]++|-?\d[\d.eE+-]*+|true|false|null|NaN|-?Infinity)*")
 _ESCAPE: Final = re.compile(r"\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|\\u[0-9a-fA-F]{4}|\\.")
-_COLON: Final = re.compile(r"\s*+:")
+_NEXT_STRING: Final = re.compile(rf"({_BETWEEN.pattern}){_STRING.pattern}(?=(\s*+:)?)")
+"""Its groups are the text before the string, the string, and the colon that follows a key."""
+_SEVERAL_STRINGS: Final = re.compile(rf"(?:{_BETWEEN.pattern}{_STRING.pattern}){{1,64}}")
+"""The bound limits the memory that one match needs."""
 _FLAG: Final = re.compile(r"--?[\w.-]{1,80}")
 _PAIR_START: Final = re.compile(r"(?:\[|\],)\s*+\[\s*+\Z")
 _PAIR_END: Final = re.compile(r',\s*+"(?![A-Za-z_ ]*+")(?:[^"\\\n]|\\.)*"\s*+\]')
@@ -46,30 +49,39 @@ class JsonString(NamedTuple):
 
 def json_strings(text: str, name: str) -> list[JsonString] | None:
     """Return the string values, or None if the text is not JSON. `name` applies until the first key."""
-    if not _START.match(text):
+    if not _START.match(text) or not _has_only_json_tokens(text):
         return None
     strings: list[JsonString] = []
     key = name
     label = flag = ""
     position = 0
-    while (between := _BETWEEN.match(text, position)) and between.end() < len(text):
-        string = _STRING.match(text, between.end())
-        if string is None or (strings and not between[0].strip()):
+    while string := _NEXT_STRING.match(text, position):
+        between, raw, colon = string.groups()
+        if strings and not between.strip():
             return None
         position = string.end()
-        if "}" in between[0]:
+        if "}" in between:
             label = ""
-        if _COLON.match(text, position):
-            key = label if label and string[1].lower() == "value" else string[1]
+        if colon:
+            key = label if label and raw.lower() == "value" else raw
             flag = ""
             continue
-        is_flag = bool(_FLAG.fullmatch(string[1]))
-        strings.append(JsonString(key if is_flag else flag or key, string[1], string.start(1)))
-        starts_pair = _PAIR_START.search(between[0][-_INDENT_CHARS_MAX:]) and _PAIR_END.match(text, position)
-        flag = string[1] if is_flag or (starts_pair and KEYWORD.search(string[1].lower())) else ""
+        is_flag = "-" in raw and _FLAG.fullmatch(raw)
+        strings.append(JsonString(key if is_flag else flag or key, raw, string.start(2)))
+        may_start_pair = "[" in between and _PAIR_START.search(between[-_INDENT_CHARS_MAX:])
+        starts_pair = may_start_pair and _PAIR_END.match(text, position)
+        flag = raw if is_flag or (starts_pair and KEYWORD.search(raw.lower())) else ""
         if key.lower() in _LABELS:
-            label = string[1]
+            label = raw
     return strings
+
+
+def _has_only_json_tokens(text: str) -> bool:
+    """A quoted CSV file can look like JSON until its last line. This finds out without listing its strings."""
+    position = 0
+    while strings := _SEVERAL_STRINGS.match(text, position):
+        position = strings.end()
+    return bool(_BETWEEN.fullmatch(text, position))
 
 
 def _character(escape: re.Match[str]) -> str:

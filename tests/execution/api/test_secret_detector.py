@@ -8,12 +8,14 @@ import random
 import string
 import uuid
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import BaseModel
 
+from execution.api import _credentials
 from execution.api.redaction import with_credential_masking
 from remit import CREDENTIAL_MASK, Secrecy, compare, find_secrets, is_secret_name, judge_values, mask_credentials
 from tests.support.credentials import KEY, PUBLIC_KEY
@@ -336,3 +338,14 @@ def test_a_password_is_found_under_a_name_that_was_folded_into_one_word():
 def test_a_secret_is_also_masked_where_it_is_a_key_or_in_a_stored_email():
     assert TOKEN not in mask_credentials(json.dumps({TOKEN: {"token": TOKEN}}))
     assert TOKEN not in mask_credentials(f"Open https://f.example/member.php?action=resetpassword&code={TOKEN} now")
+
+
+def test_a_long_text_is_scanned_once_for_each_content_and_name(monkeypatch):
+    scan = Mock(wraps=_credentials._scanner())
+    monkeypatch.setattr(_credentials, "_scanner", lambda: scan)
+    table = '"a","b",\r\n' * 4_000
+    text = f"{table}token={TOKEN}\n"
+    assert mask_credentials(text) == mask_credentials(text) == text.replace(TOKEN, CREDENTIAL_MASK)
+    assert scan.call_count == 1
+    assert find_secrets(text, name="password") == [(0, len(text))]
+    assert find_secrets(text.replace(TOKEN, " " * len(TOKEN))) == []

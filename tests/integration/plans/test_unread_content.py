@@ -1,6 +1,5 @@
 """An approval promises only what Remit has read, on the real filesystem, memory and Git servers."""
 
-import functools
 import json
 import os
 import re
@@ -8,7 +7,6 @@ import unicodedata
 
 import pytest
 
-from execution.api import _credentials
 from tests.integration.plans.conftest import call, planning
 from tests.server.wrapping.profiled import git, new_repository
 from tests.testbeds.third_party.servers import installed, memory_server, older_server
@@ -83,9 +81,7 @@ async def test_a_file_that_cannot_be_read_exactly_is_not_shown_as_new_and_is_sti
     assert (large.read_bytes()[-5:], latin.read_bytes()[3]) == (b"mine\n", 0xE8)
 
 
-async def test_exact_text_under_the_limit_is_undone(desk, notes, monkeypatch):
-    # Each scan of the table takes seconds, and the previews scan its two versions many times.
-    monkeypatch.setattr(_credentials, "find_secrets", functools.cache(_credentials.find_secrets))
+async def test_exact_text_under_the_limit_is_undone(desk, notes):
     contents = {"table.csv": (b'"a","b",' * 11 + b"\r\n") * 10_000 + b"last\r\n", "marked.md": "last \ufffd\n".encode()}
     await desk.wrapped("files", command=notes.server)
     async with planning(desk) as agent:
