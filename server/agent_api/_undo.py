@@ -13,6 +13,7 @@ from typing import Any, Final
 from pydantic import Field, ValidationError
 
 from capabilities.details import GrantAction
+from capabilities.token import Capability
 from execution.admission._undo import undo_proposer
 from execution.admission._withdrawals import Withdrawals
 from execution.api._undo_requests import undo_request as build_request
@@ -83,6 +84,7 @@ class Withdrawn:
     """The command was the agent's unfinished proposal or plan, and is being stopped. In a dry run, it goes on."""
 
     command_id: str
+    capability: Capability
 
 
 def withdrawal_preview(view: CommandView) -> Preview:
@@ -140,7 +142,7 @@ class UndoAuthorizer:
             raise await gateway.refuse(standard_refusal("intent_not_granted"), capability, NAME, "command")
         try:
             if await self.withdrawals.withdraw(view.command_id, capability.claims.sub, dry_run=request.preview):
-                return Withdrawn(view.command_id)
+                return Withdrawn(view.command_id, capability)
             found = await self.store.read(
                 partial(build_request, catalog=self.catalog, root_id=view.command_id, now_ms=now_ms)
             )

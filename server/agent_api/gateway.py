@@ -354,6 +354,22 @@ class Gateway:
         await self._check_revocation(capability, intent, target)
         return await self._within_current_limits(capability, intent, target)
 
+    async def refuse_if_revoked_since(self, capability: Capability, command_id: str) -> None:
+        """Withhold a command's status from a token that was revoked after its call began. Raises GatewayRefused.
+
+        Expiry does not count, because that refusal would tell the agent to retry a proposal that was accepted.
+        Nothing is recorded: the token was valid when it was presented, so this is no replay.
+        """
+        claims = capability.claims
+        code = await self.records.why_not(scopes_of(capability), issued_s=claims.iat, expires_s=claims.exp)
+        if code != "revoked":
+            return
+        fix = (
+            "This token's authorization was revoked while the call waited. The command may have taken effect. "
+            f"Stop and tell the user, who can check with `remit status {command_id}`."
+        )
+        raise GatewayRefused(replace(standard_refusal("revoked", fix=fix), command_id=command_id))
+
     async def _within_current_limits(self, capability: Capability, intent: str, target: str) -> Capability:
         """Narrow a token whose person has less access than when it was issued. Raises GatewayRefused."""
         if self._limits_of is None:

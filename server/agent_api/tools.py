@@ -90,6 +90,8 @@ ACCEPTING_MAX: Final = 64
 """Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
 _QUOTED_REASON_CHARS_MAX: Final = 200
 """A longer reason for a final rejection would bury the outcome, and appears only in `approval.rejection`."""
+_QUICK_WAIT_S: Final = 0.5
+"""A shorter wait relies on the token check at the start of its call, which saves a read of the journal."""
 POLL_FIRST_S: Final = PAUSES_S[0]
 POLL_MAX_S: Final = PAUSES_S[1]
 IDS: Final = ("command_id", "idempotency_key", "article_id", "object_id")
@@ -331,7 +333,7 @@ class GatewayTools:
 
         authorized = await self._authorize(request, call)
         if isinstance(authorized, Withdrawn):
-            return await self._report_withdrawal(authorized.command_id, request, call)
+            return await self._report_withdrawal(authorized, request, call)
 
         proposal = replace(authorized.proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
         duplicate = None
@@ -369,16 +371,19 @@ class GatewayTools:
             case _:
                 assert_never(request)
 
-    async def _report_withdrawal(self, command_id: str, request: ToolRequest, call: IncomingToolCall) -> ResultModel:
+    async def _report_withdrawal(
+        self, withdrawn: Withdrawn, request: ToolRequest, call: IncomingToolCall
+    ) -> ResultModel:
         """Return the status of a command that an undo withdraws instead of reversing."""
         mark = self._signals.mark()
-        view = await self.gateway.statuses.view(command_id)
+        view = await self.gateway.statuses.view(withdrawn.command_id)
         if view is None:
             raise refusal_error("unavailable")
         if request.preview:
             return withdrawal_preview(view)
-        deadline_s = self._clock.awake_s() + request.wait_s
-        view = await self._wait_for_command(view, mark, deadline_s, until=lambda latest: latest.done)
+        began_s = self._clock.awake_s()
+        view = await self._wait_for_command(view, mark, began_s + request.wait_s, until=lambda latest: latest.done)
+        await self._check_token_after_wait(withdrawn.capability, view, began_s)
         status = await self._finalize_result(status_result(view), view, call, is_own=True)
         note = withdrawal_note(view)
         if note:
@@ -397,13 +402,15 @@ class GatewayTools:
 
         # The command is now in the journal. If the client gives up during the wait, the agent's retry has the same
         # business key and gets this command back.
-        deadline_s = self._clock.awake_s() + wait_s
+        began_s = self._clock.awake_s()
         if wait_s and not accepted.deduplicated:
             # A new command has no result until a worker has run it, so an immediate read would be wasted.
             await self._wait_for_signal_or_poll(accepted.command_id, mark, waited_s=0.0, left_s=wait_s)
             mark = self._signals.mark()
         view = await self.gateway.status_of(accepted)
-        view = await self._wait_for_command(view, mark, deadline_s)
+        view = await self._wait_for_command(view, mark, began_s + wait_s)
+        if wait_s:
+            await self._check_token_after_wait(authorized.capability, view, began_s)
 
         status = status_result(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
         # Admission never returns another agent's command.
@@ -482,7 +489,7 @@ class GatewayTools:
         else:
             view = await self.gateway.visible_command(arguments, capability)
         agent = capability.claims.sub
-        view = await self._wait_as_requested(view, mark, arguments, agent, call)
+        view = await self._wait_as_requested(view, mark, arguments, capability, call)
 
         detailed = arguments.detail == "detailed"
         cursor = arguments.cursor or ""
@@ -503,13 +510,20 @@ class GatewayTools:
         return status
 
     async def _wait_as_requested(
-        self, view: CommandView, mark: int, arguments: QueryCommandStatus, agent: str, call: IncomingToolCall
+        self,
+        view: CommandView,
+        mark: int,
+        arguments: QueryCommandStatus,
+        capability: Capability,
+        call: IncomingToolCall,
     ) -> CommandView:
         """Wait as `until` and `wait_seconds` say. Raises ContinueAsTask if the client can do the waiting."""
         if arguments.until is None:
-            deadline_s = self._clock.awake_s() + arguments.wait_seconds
-            return await self._wait_for_command(view, mark, deadline_s)
-        ends_wait = partial(self._ends_wait, agent)
+            began_s = self._clock.awake_s()
+            view = await self._wait_for_command(view, mark, began_s + arguments.wait_seconds)
+            await self._check_token_after_wait(capability, view, began_s)
+            return view
+        ends_wait = partial(self._ends_wait, capability.claims.sub)
         if ends_wait(view):
             return view
         if call.accepts_task and not is_before_approval(view):
@@ -519,6 +533,11 @@ class GatewayTools:
         # This wait can be long, and a token that was revoked during it must not receive the result.
         await self.gateway.identify_caller(call.caller, call.name, "command")
         return view
+
+    async def _check_token_after_wait(self, capability: Capability, view: CommandView, began_s: float) -> None:
+        """Refuse a token that was revoked during a wait. Call this before the result is noted as delivered."""
+        if self._clock.awake_s() - began_s >= _QUICK_WAIT_S:
+            await self.gateway.refuse_if_revoked_since(capability, view.command_id)
 
     async def _list_commands(self, arguments: QueryCommandStatus, capability: Capability) -> CommandList:
         """List the commands that the caller may see, and the posts that match a search."""

@@ -8,13 +8,14 @@ from mcp import MCPError
 
 from server.agent_api import _reads
 from server.agent_api.arguments import UNTIL_DONE_S
+from server.agent_api.tools import GatewayTools
 from server.app import open_installation
 from server.cli._run import renewal as renewals
 from server.cli.options import acting_operator
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.transport import http_guard, stdio_proxy
-from tests.server.wrapping.connected import HttpGateway, Tasks, ask_task, ended, line, propose, until_done
+from tests.server.wrapping.connected import QUERY, HttpGateway, Tasks, ask_task, ended, line, propose, until_done
 from tests.support.administration import issue
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -42,6 +43,27 @@ async def test_a_held_call_ends_with_the_result_the_time_limit_or_a_revocation(d
         await desk.asks("cancel", status["command_id"], "--reason", "Ends the wait")
         assert line(await held)["code"] == "revoked"
     assert len(upstream.received()) == 1
+
+
+@pytest.mark.parametrize("name", ["propose_notes_save", QUERY, "propose_undo"])
+async def test_a_token_that_is_revoked_during_a_plain_wait_gets_no_status(desk, upstream, monkeypatch, name):
+    wait = GatewayTools._wait_for_command
+
+    async def revoke_and_wait(*arguments, **options):
+        assert (await desk.asks("revoke", "agent", "writer", "--reason", "Lost laptop")).code == 0
+        view = await wait(*arguments, **options)
+        assert not view.done
+        return view
+
+    await issue(desk, "--intent", "notes")
+    # No worker runs, so the wait lasts its whole second.
+    async with HttpGateway(desk.home).running() as gateway, gateway.client() as client:
+        status = line(await client.call_tool("propose_notes_save", {"arguments": {}, "wait_seconds": 0}))
+        monkeypatch.setattr(GatewayTools, "_wait_for_command", revoke_and_wait)
+        target = {"arguments": {}} if name == "propose_notes_save" else {"command_id": status["command_id"]}
+        refusal = line(await client.call_tool(name, {**target, "wait_seconds": 1}))
+    assert (refusal.get("code"), refusal.get("command_id")) == ("revoked", status["command_id"]), refusal
+    assert "state" not in refusal
 
 
 @pytest.mark.parametrize("extensions", [[], [Tasks()]], ids=["held call", "task"])
