@@ -12,7 +12,7 @@ REVIEW_TITLES: Final[Mapping[str, str]] = MappingProxyType(
         "DUPLICATE": "Duplicate found",
         "OUTCOME_UNKNOWN": "Outcome of a step is unknown",
         "PERMANENT_FAILURE": "Step failed with a permanent error",
-        "DEAD_LETTER": "Step ran out of retries",
+        "DEAD_LETTER": "Step is no longer retried",
         "COMPENSATION_FAILED": "Rollback failed",
         "POISON": "Command keeps crashing workers",
         "STUCK": "Command is making no progress",

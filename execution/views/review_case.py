@@ -19,11 +19,13 @@ from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
 from execution.core.states import ApprovalState, CommandKind, EffectClass, ResendPolicy, ReviewKind, State, Verdict
+from execution.core.transitions import Trigger
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
 from execution.proposal import SystemMessage
 from execution.store._commands import journal, registry
 from execution.store.connection import Connection
+from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
 from execution.text._plurals import list_first
 from execution.text.timestamps import format_timestamp
@@ -143,13 +145,14 @@ def build_review_case(
 ) -> ReviewCase:
     """Build a case. `looks` override the journal's lookups. `definition` is None if this release lacks it."""
     row = _reviewed_step(saga, review)
+    events = tuple(events)
     records = _last_lookups(saga, events, looks)
     versions = _known_versions(saga, row, records)
     return ReviewCase(
         review=review,
         saga=saga,
         row=row,
-        asks=describe_review(saga, review),
+        asks=_describe_revoked_resend(review, row, events) or describe_review(saga, review),
         age_s=((review.closed_at_ms or now_ms) - review.opened_at_ms) / 1000,
         facts=json.loads(review.facts),
         versions=versions,
@@ -164,6 +167,22 @@ def build_review_case(
             for verdict in map(Verdict, review.verdicts.split(","))
         ),
     )
+
+
+def _describe_revoked_resend(review: Review, row: Command, events: Iterable[JournalEvent]) -> str:
+    """A revocation after a lost request uses up the step's attempts, so only the events show the real cause."""
+    if review.kind is not ReviewKind.DEAD_LETTER:
+        return ""
+    for event in events:
+        if event.command_id != row.command_id or event.type is not Trigger.FENCE_REFUSED:
+            continue
+        led_to_review = (row.last_attempt_at_ms or 0) <= event.at_ms <= review.opened_at_ms
+        if led_to_review and json.loads(event.body).get("reason") == FenceRefusalReason.REVOKED:
+            return (
+                f"Step {row.command_type} did not take effect, and was not sent again because its authorization was "
+                "revoked. Abandon the step, unless the revocation was a mistake."
+            )
+    return ""
 
 
 def _reviewed_step(saga: SagaState, review: Review) -> Command:

@@ -9,6 +9,8 @@ from execution.core.outcomes import Lost
 from execution.engine import attempts
 from execution.policy.fence import command_scopes
 from execution.store._access import authority
+from execution.store._commands import journal
+from execution.views.review_case import build_review_case
 from remit import Intent, Step
 from remit.testing import Harness
 
@@ -58,5 +60,8 @@ async def test_a_person_decides_about_a_lost_request_whose_token_was_revoked(ste
         await harness.settle(command_id)
         await harness.approve(command_id)
         saga = await harness.saga(command_id)
+        events = await harness.store.read(lambda conn: journal.saga_chain(conn, command_id))
     assert [each.kind for each in saga.reviews] == [review]
     assert len(shop) == writes
+    case = build_review_case(saga, saga.reviews[0], events, None, harness.clock.now_ms())
+    assert ("revoked" in case.asks) == (review == "DEAD_LETTER")
