@@ -235,7 +235,7 @@ def _run_read_jobs(conn: Connection, jobs: Sequence[StoreJob], needed: Sequence[
     elif has_failed:
         conn.rollback()
     else:
-        conn.commit()  # a rollback would drop the prepared statements
+        conn.commit()
 
 
 def _lock_and_prefetch(

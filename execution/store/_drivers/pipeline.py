@@ -1,6 +1,6 @@
 """A psycopg connection that sends several statements in one round trip.
 
-A statement whose result nobody needs, such as BEGIN, is queued, and travels in psycopg's pipeline mode with the next
+A statement whose result nobody needs, such as BEGIN, is queued, and travels in libpq's pipeline mode with the next
 statement that is executed.
 """
 
@@ -14,6 +14,7 @@ import psycopg
 from psycopg.abc import PQGen
 from psycopg.pq import PipelineStatus, TransactionStatus
 
+from execution.store._drivers.round_trip import PreparedStatements, RoundTrip, StatementResult
 from execution.store._sql.statements import Pipeline
 from execution.store.connection import Statement
 
@@ -47,58 +48,60 @@ class PipelinedConnection(psycopg.Connection[Any], Pipeline):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.queued: list[Statement] = []
+        self.prepared = PreparedStatements(limit=0)
         self.known_rows: Callable[[Statement], Sequence[Any] | None] | None = None
 
     def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return super().wait(with_timeout(self, gen, self.timeout_s), *args, **kwargs)
 
     def send(self, statements: Sequence[Statement] = (), then: Callable[[], object] | None = None) -> list[Any]:
-        """Execute the queue, these statements and `then`, in one round trip. Return the statements' cursors.
+        """Execute the queue, and either these statements or `then`, in one round trip. Return the statements' results.
 
         The server skips everything that follows a failed statement.
         """
+        assert then is None or not statements
         if self.before_sending is not None:
             self.before_sending(statements)
-        skipped, sending, self.queued = len(self.queued), [*self.queued, *statements], []
-        self.has_lost_queue |= bool(skipped)
-        cursors = self._send_together(sending, then)
-        self.has_lost_queue &= not skipped
-        return cursors[skipped:]
+        queued = self.queued
+        self.queued = []
+        self.has_lost_queue |= bool(queued)
+        results: list[StatementResult] = []
+        if then is not None:
+            self._send_with_cursor(queued, then)
+        elif queued or statements:
+            results = RoundTrip(self, self.prepared, self.plan_tag).run([*queued, *statements])
+        self.has_lost_queue &= not queued
+        return results[len(queued) :]
 
-    def _send_together(self, sending: Sequence[Statement], then: Callable[[], object] | None) -> list[Any]:
-        if len(sending) + (then is not None) <= 1:
-            return self._execute_each(sending, then)
-        cursors: list[Any] = []
+    def _send_with_cursor(self, queued: Sequence[Statement], execute: Callable[[], object]) -> None:
+        """Only psycopg's own pipeline can deliver a result to SQLAlchemy's cursor."""
+        if not queued:
+            execute()
+            return
         errors: list[psycopg.Error] = []
         try:
             with self.pipeline():
                 try:
-                    cursors = self._execute_each(sending, then)
+                    for sql, values in queued:
+                        psycopg.Cursor(self).execute(sql, values)
+                    execute()
                 except psycopg.Error as error:  # psycopg would log the errors that follow from it
                     errors.append(error)
         except psycopg.Error as error:
             errors.append(error)
         if errors:
             raise _first_cause(errors[0])
-        return cursors
 
     def fetch(self, queries: Sequence[Statement]) -> list[Sequence[Any]]:
         """Return each query's rows. Those that are not known take one round trip together."""
         found = list(map(self.known_rows, queries)) if self.known_rows else [None] * len(queries)
         missing = [query for query, rows in zip(queries, found, strict=True) if rows is None]
-        cursors = iter(self.send(missing) if missing else ())
-        return [next(cursors).fetchall() if rows is None else rows for rows in found]
+        results = iter(self.send(missing) if missing else ())
+        return [next(results).fetchall() if rows is None else rows for rows in found]
 
     def fetch_and_commit(self, queries: Sequence[Statement]) -> list[Sequence[Any]]:
         """Return each query's rows, and end the transaction in the same round trip."""
-        return [cursor.fetchall() for cursor in self.send([*queries, ("COMMIT", ())])[:-1]]
-
-    def _execute_each(self, statements: Sequence[Statement], then: Callable[[], object] | None) -> list[Any]:
-        tag = self.plan_tag
-        cursors = [psycopg.Cursor(self).execute(tag + sql, values, prepare=True) for sql, values in statements]
-        if then is not None:
-            then()
-        return cursors
+        return [result.fetchall() for result in self.send([*queries, ("COMMIT", ())])[:-1]]
 
     @property
     def has_failed(self) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeVar
@@ -171,8 +170,8 @@ def _connect(url: URL) -> PipelinedConnection:
         on_error.pop_all()
     conn.cursor_factory = QueueingCursor
     conn.is_direct = pid == conn.info.backend_pid  # a pooler reports a process ID of its own
-    if conn.is_direct:  # prepare only the statements that ask for it
-        conn.prepare_threshold, conn.prepared_max = sys.maxsize, PREPARED_MAX
+    if conn.is_direct:
+        conn.prepared.limit = PREPARED_MAX
     conn.write_settings = _set_local_sql(
         {
             **_BY_INDEX,

@@ -15,7 +15,6 @@ from typing import Final
 from sqlalchemy import Table
 
 _VALUE_SQL: Final = {str: "r->>{}", int: "(r->>{})::int8", float: "(r->>{})::float8", bool: "(r->>{})::bool"}
-"""These are terse because psycopg parses a statement of over 4,096 bytes again each time that it is executed."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -406,7 +406,7 @@ class Pipeline:
 
     @abstractmethod
     def send(self, statements: Sequence[Statement]) -> list[Any]:
-        """Execute the queue and these statements, and return the statements' cursors."""
+        """Execute the queue and these statements, and return the statements' results."""
 
     @abstractmethod
     def fetch(self, queries: Sequence[Statement]) -> list[Sequence[Any]]:
