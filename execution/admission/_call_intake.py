@@ -7,7 +7,7 @@ from dataclasses import replace
 from execution.admission import _groups
 from execution.admission._insertion import insert_command
 from execution.admission._known_keys import repetition_key_suffix
-from execution.admission._planner import Planner, business_key, load_history
+from execution.admission._planner import Planner, business_key, load_history, load_previous
 from execution.admission._schedules import check_approved_schedules
 from execution.admission._spent_tokens import token_exhausted_error
 from execution.admission.new_saga import (
@@ -147,7 +147,7 @@ def _key_history(
     conn: Connection, intent: CatalogEntry, proposal: Proposal, proposer: Proposer
 ) -> tuple[Command | None, PreviousVersion]:
     newest = registry.newest_generation(conn, proposer.tenant, business_key(intent, proposal, proposer).shown())
-    return newest, load_history(conn, intent, proposer.tenant, proposal).previous
+    return newest, load_previous(conn, intent, proposer.tenant, proposal)
 
 
 def check_uses_for_calls(conn: Connection, checked: PlannedProposal, now_ms: int) -> None:

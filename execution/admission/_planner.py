@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary
 from execution.admission._reads import with_base_version
 from execution.admission._repeat_advice import ADVISED_CODES, add_repeat_advice
 from execution.admission._stored_files import with_stored_files
-from execution.admission.history import ObjectHistory, load_object_history, load_object_state
+from execution.admission.history import ObjectHistory, load_object_history, load_object_state, load_previous_version
 from execution.admission.new_saga import (
     ARTIFACT,
 )
@@ -136,6 +136,12 @@ def load_history(
     whole = intent.definition.takes_down
     workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
     return load_object_history(conn, tenant, workflow, whole=whole, lock=lock)
+
+
+def load_previous(conn: Connection, intent: CatalogEntry, tenant: str, proposal: Proposal) -> PreviousVersion:
+    """Return the version that the proposal follows. Planning needs nothing else of the history."""
+    workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
+    return load_previous_version(conn, tenant, workflow, whole=intent.definition.takes_down)
 
 
 def has_other_id(intent: CatalogEntry, proposal: Proposal, tenant: str, conn: Connection) -> bool:

@@ -52,14 +52,20 @@ def load_object_history(
     With `lock`, workers cannot change its unfinished sagas until the transaction ends, for example by passing a pivot.
     """
     unfinished = object_history.unfinished_roots(conn, tenant, workflow, lock=lock)
-    previous = _previous_version(conn, object_history.landed_pivots(conn, tenant, workflow))
+    previous = load_previous_version(conn, tenant, workflow, whole=whole)
     return ObjectHistory(
-        previous=_with_finished_steps(conn, previous) if whole and previous.command_id else previous,
+        previous=previous,
         unfinished=tuple(sorted(unfinished, key=_version_sort_key)),
         version_pending=any(
             _may_write_again(conn, root) for root in unfinished if root.command_id == previous.command_id
         ),
     )
+
+
+def load_previous_version(conn: Connection, tenant: str, workflow: str, *, whole: bool = False) -> PreviousVersion:
+    """Read only the `previous` of an object's history."""
+    previous = _previous_version(conn, object_history.landed_pivots(conn, tenant, workflow))
+    return _with_finished_steps(conn, previous) if whole and previous.command_id else previous
 
 
 def _may_write_again(conn: Connection, root: Command) -> bool:

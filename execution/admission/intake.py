@@ -22,7 +22,7 @@ from execution.admission._call_intake import CallIntake, check_uses_for_calls
 from execution.admission._insertion import CONTENT_BYTES_MAX as CONTENT_BYTES_MAX
 from execution.admission._insertion import insert_command, locks_to_admit
 from execution.admission._known_keys import check_owner, check_same_arguments, repetition_key_suffix
-from execution.admission._planner import Planner, business_key, has_other_id, load_history
+from execution.admission._planner import Planner, business_key, has_other_id, load_history, load_previous
 from execution.admission._repeat_advice import advice_for_duplicate
 from execution.admission._schedules import check_approved_schedules, check_schedule
 from execution.admission._spent_tokens import token_exhausted_error
@@ -125,8 +125,8 @@ class Intake:
 
         def read_history(conn: Connection) -> tuple[PreviousVersion, Command | None]:
             newest = registry.newest_generation(conn, key.tenant, key.shown())
-            history = load_history(conn, intent, proposer.tenant, proposal)
-            return history.previous, newest
+            previous = load_previous(conn, intent, proposer.tenant, proposal)
+            return previous, newest
 
         previous, newest = await self._store.hot(PrefetchingWork(read_history))
         arguments_fingerprint = fingerprint(proposal.arguments)
