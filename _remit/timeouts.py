@@ -9,21 +9,20 @@ from types import TracebackType
 
 def timeout(limit_s: float | None) -> AbstractAsyncContextManager[asyncio.Timeout, None]:
     """Like `asyncio.timeout`, which before Python 3.11.3 raises CancelledError if the task was cancelled earlier."""
-    return _Timeout(limit_s)
+    task = asyncio.current_task()
+    assert task is not None
+    if task.cancelling():
+        return _TimeoutAfterCancellation(task, limit_s)
+    return asyncio.timeout(limit_s)
 
 
-class _Timeout:
-    """A class costs less than `asynccontextmanager`, and each step of a saga enters five of these."""
-
-    def __init__(self, limit_s: float | None) -> None:
-        self._limit_s = limit_s
-
-    async def __aenter__(self) -> asyncio.Timeout:
-        task = asyncio.current_task()
-        assert task is not None
+class _TimeoutAfterCancellation:
+    def __init__(self, task: asyncio.Task[object], limit_s: float | None) -> None:
         self._task = task
         self._earlier_cancellations = task.cancelling()
-        self._limit = asyncio.timeout(self._limit_s)
+        self._limit = asyncio.timeout(limit_s)
+
+    async def __aenter__(self) -> asyncio.Timeout:
         return await self._limit.__aenter__()
 
     async def __aexit__(
