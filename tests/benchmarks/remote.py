@@ -16,6 +16,8 @@ from tests.testbeds.delay_proxy import delay_proxy
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 DELAY_S = 0.002
+ROUNDS = 7
+"""Single rounds differ by more than the two engines do."""
 FEW, MANY = 10, 60
 """Two runs of these lengths share their start and warm-up, so the difference belongs to the additional sagas."""
 CALLS = 40
@@ -38,7 +40,7 @@ def report(folder):
             return proxy.round_trips - before, speed
 
         print(f" {CONCURRENCY} at once")
-        compare(folder, {"DBOS": 1}, new_database)
+        compare(folder, {"DBOS": 1}, new_database, ROUNDS)
         print(" one at a time")
         per_saga = {}
         for name in ("Remit", "DBOS"):

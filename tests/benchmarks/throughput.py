@@ -43,9 +43,9 @@ def on_postgresql(folder):
         compare(folder, {"DBOS": None}, lambda: server.create_database(f"bench{next(numbers)}"))
 
 
-def compare(folder, targets, new_database):
+def compare(folder, targets, new_database, round_count=ROUNDS):
     runs = {name: [] for name in ("Remit", *targets)}
-    for _ in range(ROUNDS):
+    for _ in range(round_count):
         for name in list(runs):
             try:
                 runs[name].append(run_once(name, folder, new_database()))
