@@ -3,8 +3,10 @@
 import ast
 import inspect
 import json
+import re
 import sys
 import tomllib
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from pathlib import Path
@@ -22,6 +24,7 @@ from server.agent_api import errors
 from server.cli.help_text import parser_with_examples, walk_commands
 from server.cli.index import current_name
 from server.cli.main import app
+from server.configuration.listeners import ListenerSection
 from server.configuration.settings import RateLimitedSection, Settings, TimeBoundedSection
 from server.intents._wrapped import compiler as wrapped_compiler
 from server.intents.declared import _current, loader
@@ -102,6 +105,11 @@ def keys(model: type[BaseModel]) -> Iterator[tuple[str, ...]]:
             yield f"`{key}`", kind, "required" if field.is_required() else default, described.get(name, "")
 
 
+def listener_keys() -> list[tuple[str, ...]]:
+    """Leave out the port, whose default differs for each listener."""
+    return [row for row in keys(ListenerSection) if row[0] != "`port`"]
+
+
 def own_keys(section: type[BaseModel]) -> Iterator[str]:
     """Describe a section's keys, with a link in place of the unchanged keys that many sections share."""
     shared: set[tuple[str, ...]] = set()
@@ -111,6 +119,9 @@ def own_keys(section: type[BaseModel]) -> Iterator[str]:
     elif issubclass(section, RateLimitedSection):
         shared = set(keys(RateLimitedSection))
         yield "It also takes the [rate limits](#rate-limits)."
+    elif issubclass(section, ListenerSection):
+        shared = set(listener_keys())
+        yield "It also takes the [keys of a listener](#listeners)."
     yield table(KEY_COLUMNS, (row for row in keys(section) if row not in shared))
 
 
@@ -122,6 +133,8 @@ def shared_keys() -> Iterator[str]:
     yield "## Time bounds"
     yield inspect.getdoc(TimeBoundedSection) or ""
     yield table(KEY_COLUMNS, (row for row in keys(TimeBoundedSection) if row not in rates))
+    yield "## Listeners"
+    yield table(KEY_COLUMNS, listener_keys())
 
 
 def sections(model: type[BaseModel], prefix: str = "") -> Iterator[str]:
@@ -186,6 +199,27 @@ def numeric_default(argument: Any) -> str:
     return f" Default: {argument.default:g}." if is_shown else ""
 
 
+def argument_rows(command: Any) -> list[tuple[str, str]]:
+    return [
+        (
+            ", ".join(f"`{flag}`" for flag in argument_names(one)),
+            (getattr(one, "help", None) or "") + numeric_default(one),
+        )
+        for one in command.params
+        if one.opts[0] not in COMMON_OPTIONS and one.opts != SIGNER_OPTION and not getattr(one, "hidden", False)
+    ]
+
+
+def shared_arguments(commands: Iterable[Any]) -> list[tuple[str, str]]:
+    """Return the rows that three or more commands have, with only the most frequent meaning of each name."""
+    counts = Counter(row for command in commands for row in argument_rows(command))
+    meanings: dict[str, str] = {}
+    for (name, meaning), count in counts.most_common():
+        if count >= 3 and name != "`NAME`":  # what NAME names depends on the command
+            meanings.setdefault(name, meaning)
+    return sorted(meanings.items())
+
+
 def cli() -> Iterator[str]:
     yield "# Command-line reference"
     yield "`--home DIR` selects the home and `--json` prints JSON."
@@ -194,26 +228,24 @@ def cli() -> Iterator[str]:
         "The default is `REMIT_OPERATOR_KEY`, and then the home's only key."
     )
     yield "See [Scripting](../guides/operations.md#scripting) for the exit codes."
-    for words, command in sorted(walk_commands(parser_with_examples(app))):
-        if words != current_name(words):
-            continue
+    every_command = sorted(walk_commands(parser_with_examples(app)))
+    commands = {words: command for words, command in every_command if words == current_name(words)}
+    shared = shared_arguments(commands.values())
+    yield "## Shared arguments"
+    yield table(("Argument", "Meaning"), shared)
+    for words, command in commands.items():
         yield f"## `remit {words}`"
         yield inspect.cleandoc(command.help or "").replace("\b\n", "")
         if any(one.opts == SIGNER_OPTION for one in command.params):
             yield "*Signed.*"
-        rows = [
-            (
-                ", ".join(f"`{flag}`" for flag in argument_names(one)),
-                (getattr(one, "help", None) or "") + numeric_default(one),
-            )
-            for one in command.params
-            if one.opts[0] not in COMMON_OPTIONS and one.opts != SIGNER_OPTION and not getattr(one, "hidden", False)
-        ]
-        if rows:
-            yield table(("Argument", "Meaning"), rows)
+        rows = argument_rows(command)
+        if shared_names := [row[0] for row in rows if row in shared]:
+            yield f"[Shared arguments](#shared-arguments): {', '.join(shared_names)}."
+        if own_rows := [row for row in rows if row not in shared]:
+            yield table(("Argument", "Meaning"), own_rows)
         examples = [line.strip() for line in (command.epilog or "").splitlines() if line.startswith("  remit")]
-        only_repeats_heading = examples == [f"remit {words}"]
-        if examples and not only_repeats_heading and not hasattr(command, "commands"):
+        only_repeats_heading = all(re.fullmatch(f"remit {words}( [A-Z]+)?", line) for line in examples)
+        if not only_repeats_heading and not hasattr(command, "commands"):
             yield "\n".join(("```sh", *examples, "```"))
 
 
