@@ -210,12 +210,13 @@ class SetStorage(Part):
         await ask(self.session, await self._insert_statement(table, rows))
 
     async def _insert_statement(self, table: Table, rows: Columns) -> str:
+        head = f"INSERT{self._on_conflict(table)} INTO {table.sql} ({column_list(list(rows))})"
+        return f"{head}{self.restorer.overriding} {await self._inserted_rows(table, rows)}"
+
+    async def _inserted_rows(self, table: Table, rows: Columns) -> str:
         relation = await self.relation(column_types(table, rows), list(rows.values()))
         items = ", ".join(f"column{number}" for number in range(1, len(rows) + 1))
-        return (
-            f"INSERT{self._on_conflict(table)} INTO {table.sql} ({column_list(list(rows))}){self.restorer.overriding} "
-            f"SELECT {items} FROM ({relation}) AS v"
-        )
+        return f"SELECT {items} FROM ({relation}) AS v"
 
     def _on_conflict(self, table: Table) -> str:
         return ""

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import Any, Final
 
 from adapters._database.connection.rounds import ask_all
 from adapters._database.connection.session import Rows, Session
+from adapters._database.postgresql.arrays import unnested
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, shown_integer
 from adapters._database.rows.geometry import as_coordinates
@@ -15,6 +18,7 @@ from adapters._database.statement.text import Fragment
 from remit import DecimalText
 
 _ATTEMPT_TIMEOUT_MS: Final = 5000
+_ARRAY_ROWS_MIN: Final = 100
 
 
 class PostgresqlDialect(Dialect):
@@ -22,6 +26,7 @@ class PostgresqlDialect(Dialect):
 
     kind = "postgresql"
     system_schemas = ("pg_catalog", "information_schema")
+    returns_stored_values = True
     row_numbers = frozenset({"ctid", "xmin", "xmax", "tableoid"})
     _WORDS: Final = CLOCK_WORDS | {"localtime", "localtimestamp", "current_user", "current_role", "session_user"}
     _FUNCTIONS: Final = re.compile(
@@ -39,17 +44,18 @@ class PostgresqlDialect(Dialect):
     def literal(self, value: Stored, column: Column) -> str:
         return f"CAST({'NULL' if value is None else literal(value)} AS {column.base})"
 
+    def numbered(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
+        if len(rows) < _ARRAY_ROWS_MIN:
+            return super().numbered(columns, rows)
+        items = [unnested(column, [row[index] for row in rows]) for index, column in enumerate(columns)]
+        items.append(f"generate_series(0, {len(rows) - 1})")
+        return "SELECT " + ", ".join(f"{item} AS column{number}" for number, item in enumerate(items, 1))
+
     def assigned(self, sql: str, column: Column) -> str:
         return f"CAST(({sql}) AS {column.type})"
 
     def show(self, value: str, column: Column) -> str | int | float | bool:
-        if column.base.endswith(("geometry", "geography")):
-            return as_coordinates(value)
-        if column.base == "boolean":
-            return value == "true"
-        if column.base in ("numeric", "real", "double precision"):
-            return DecimalText(value)
-        return shown_integer(value) if column.base in ("smallint", "integer", "bigint") else value
+        return _converter(column.base)(value)
 
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         if text.words & self._WORDS or str(text).lower() == "user" or any(map(self._FUNCTIONS.fullmatch, text.calls)):
@@ -76,3 +82,15 @@ class PostgresqlDialect(Dialect):
         statements = ["SAVEPOINT remit_attempt", limits, query, "ROLLBACK TO SAVEPOINT remit_attempt"]
         _, _, result, _ = await ask_all(session, statements, is_isolated=True)
         return result
+
+
+@lru_cache(maxsize=256)
+def _converter(base: str) -> Callable[[str], str | int | bool]:
+    """Return the function that shows the values of a type."""
+    if base.endswith(("geometry", "geography")):
+        return as_coordinates
+    if base == "boolean":
+        return lambda value: value == "true"
+    if base in ("numeric", "real", "double precision"):
+        return DecimalText
+    return shown_integer if base in ("smallint", "integer", "bigint") else str

@@ -7,13 +7,14 @@ The extended protocol refuses a text that holds several statements.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
 import psycopg
+from psycopg import abc
 from psycopg.adapt import PyFormat, Transformer
-from psycopg.pq import ExecStatus
+from psycopg.pq import ExecStatus, Format
 from psycopg.pq.abc import PGresult
 
 from adapters._database.connection.session import Row, Rows, Statement, with_parameters
@@ -21,6 +22,8 @@ from remit import timed_request
 
 _WAIT_BEFORE_CANCEL_S: Final = 0.05
 _WAIT_AFTER_CANCEL_S: Final = 1.0
+_TEXT_OID: Final = 25
+_NOT_UTF8: Final = "The database returned text that is not valid UTF-8."
 _SUCCESSES: Final = (ExecStatus.TUPLES_OK, ExecStatus.COMMAND_OK, ExecStatus.EMPTY_QUERY)
 
 
@@ -37,6 +40,7 @@ class Pipeline:
         self._driver = driver
         self._libpq = driver.pgconn
         self._libpq.enter_pipeline_mode()
+        self._decoder = _Decoder()
         self.unfinished = 0
 
     def send(self, groups: Sequence[Sequence[Statement]], opening: Sequence[Statement] = ()) -> None:
@@ -57,7 +61,7 @@ class Pipeline:
         """Return the result of the next statement. An error ends its group."""
         result = await self._completed(await self._next())
         columns = tuple(_text(result.fname(index)) or "" for index in range(result.nfields))
-        rows = [_row(result, index) for index in range(result.ntuples)]
+        rows = self._decoder.rows(result)
         count = len(rows) if result.status == ExecStatus.TUPLES_OK else result.command_tuples
         return Rows(columns, rows, -1 if count is None else count)
 
@@ -65,7 +69,18 @@ class Pipeline:
         """Like `result`, but yield each row as it arrives."""
         self._libpq.set_single_row_mode()
         while (result := await self._next()) is not None and result.status == ExecStatus.SINGLE_TUPLE:
-            yield _row(result, 0)
+            yield self._decoder.rows(result)[0]
+        await self._completed(result)
+
+    async def pass_rows(self, consume: Callable[[Row], None]) -> None:
+        """Like `rows`, but faster, because the rows that have already arrived need no coroutine."""
+        libpq = self._libpq
+        libpq.set_single_row_mode()
+        single_row = ExecStatus.SINGLE_TUPLE
+        result = await self._next()
+        while result is not None and result.status == single_row:
+            consume(self._decoder.rows(result)[0])
+            result = await self._next() if libpq.is_busy() else libpq.get_result()
         await self._completed(result)
 
     async def end_group(self) -> None:
@@ -134,12 +149,34 @@ class Pipeline:
             loop.remove_writer(socket)
 
 
-def _row(result: PGresult, index: int) -> Row:
-    return tuple([_text(result.get_value(index, column)) for column in range(result.nfields)])
+class _Decoder:
+    """Reads every column as text, with the driver's compiled code."""
+
+    def __init__(self) -> None:
+        self._transformers: dict[int, abc.Transformer] = {}
+
+    def rows(self, result: PGresult) -> list[Row]:
+        count = result.ntuples
+        if not count:
+            return []
+        width = result.nfields
+        transformer = self._transformers.get(width)
+        if transformer is None:
+            # Without a connection it decodes UTF-8, even if a query has changed the session's encoding.
+            transformer = Transformer()
+            transformer.set_loader_types([_TEXT_OID] * width, Format.TEXT)
+            self._transformers[width] = transformer
+        transformer.set_pgresult(result, set_loaders=False)
+        try:
+            return transformer.load_rows(0, count, tuple)
+        except UnicodeDecodeError:
+            raise psycopg.DataError(_NOT_UTF8) from None
+        finally:
+            transformer.set_pgresult(None, set_loaders=False)  # an idle connection must not hold a large result
 
 
 def _text(value: bytes | None) -> str | None:
     try:
         return None if value is None else value.decode()
     except UnicodeDecodeError:
-        raise psycopg.DataError("The database returned text that is not valid UTF-8.") from None
+        raise psycopg.DataError(_NOT_UTF8) from None

@@ -167,9 +167,7 @@ class PostgresqlSession(ServerSession):
             await self._skip([_ISOLATE])
         for _ in request.statements:
             if request.consume:
-                async with aclosing(self._pipeline.rows()) as rows:
-                    async for row in rows:
-                        request.consume(row)
+                await self._pipeline.pass_rows(request.consume)
             else:
                 request.results.append(await self._pipeline.result())
         if request.is_isolated:

@@ -8,13 +8,13 @@ from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Any, ClassVar, Final
 
-from adapters._database._sets.columns import Columns, identities, take
+from adapters._database._sets.columns import Columns, identities, is_uniform, take
 from adapters._database._sets.storage import SetStorage, skipped_rows
 from adapters._database.connection.rounds import ask
+from adapters._database.postgresql.arrays import array_of, unnested
 from adapters._database.preview.derivation import SearchDerivation
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.source import TooManyRows
-from adapters._database.settings import literal
 from adapters._database.write.verification import CHANGED, NOT_APPROVED
 from remit import Rejected
 
@@ -32,28 +32,41 @@ class PostgresqlSetStorage(SetStorage):
     async def fetch(self, query: str, width: int, *, is_numbered: bool = False) -> list[list[Any]]:
         aliases = [f"c{index}" for index in range(width + is_numbered)]
         aggregates = ", ".join(map(_joined, aliases))
-        size = " + ".join(f"coalesce(sum(octet_length({alias})), 0)" for alias in aliases[:width]) or "0"
+        # This keeps a result that is certainly too large in the server, which computes equal aggregates once.
+        size = " + ".join(f"coalesce(octet_length({_joined(alias)}), 0)::bigint" for alias in aliases[:width]) or "0"
+        markup_max = f"{width * len(_NULL + _SEPARATOR)} * count(*)"
         result = await ask(
             self.session,
-            f"WITH remit_rows ({', '.join(aliases)}) AS MATERIALIZED ({query}) "
-            f"SELECT {size}, {aggregates} FROM remit_rows HAVING {size} <= {self.budget.chars}",
+            f"WITH remit_rows ({', '.join(aliases)}) AS ({query}) "
+            f"SELECT {aggregates} FROM remit_rows HAVING {size} - {markup_max} <= {self.budget.chars}",
         )
         if not result.rows:
             raise TooManyRows
-        chars, *texts = result.rows[0]
+        texts = result.rows[0]
         columns = list(map(_split, texts))
         if is_numbered:
             columns[width] = list(map(int, columns[width]))
-        self._spend(len(columns[0]), int(chars))
+        self._spend(len(columns[0]), sum(map(_value_bytes, filter(None, texts[:width]))))
         return columns
 
     async def relation(self, types: Sequence[Column], values: Sequence[Sequence[Any]]) -> str:
         # The subquery hides the number of rows from the planner, so it uses indexes instead of scanning in every batch.
-        arrays = ", ".join(f"unnest((SELECT CAST({literal(_as_array(column))} AS text[])))" for column in values)
+        arrays = ", ".join(f"unnest((SELECT {array}))" for array in map(array_of, types, values))
         aliases = ", ".join(f"c{index}" for index in range(len(types)))
         items = ", ".join(f"CAST(c{index} AS {each.base}) AS column{index + 1}" for index, each in enumerate(types))
         position = f"row_number() OVER () - 1 AS column{len(types) + 1}"
         return f"SELECT {items}, {position} FROM (SELECT {arrays}) AS given ({aliases})"
+
+    async def _inserted_rows(self, table: Table, rows: Columns) -> str:
+        """A value that all rows share is sent and parsed once. The first array gives the number of rows."""
+        items: list[str] = []
+        for name, values in rows.items():
+            column = table.columns[name]
+            if items and is_uniform(values):
+                items.append(self.source.dialect.literal(values[0], column))
+            else:
+                items.append(unnested(column, values))
+        return f"SELECT {', '.join(items)}"
 
     async def lock_rows(self, derivation: SearchDerivation, items: Sequence[str]) -> list[list[Any]]:
         lock = self.source.lock(derivation.table, derivation.alias)
@@ -101,6 +114,11 @@ def _joined(alias: str) -> str:
     return f"string_agg(coalesce({escaped}, '{_NULL}'), '{_SEPARATOR}')"
 
 
+def _value_bytes(text: str) -> int:
+    """Return the size of the values in an aggregate. Each separator and null is an escape and one more character."""
+    return len(text.encode()) - 2 * text.count(_ESCAPE) + text.count(_ESCAPED)
+
+
 def _split(text: str | None) -> list[Any]:
     if text is None:
         return []
@@ -108,16 +126,3 @@ def _split(text: str | None) -> list[Any]:
     if text.count(_ESCAPE) < len(values):  # it occurs only in the separators
         return values
     return [None if value == _NULL else value.replace(_ESCAPED, _ESCAPE) for value in values]
-
-
-def _as_array(values: Sequence[Any]) -> str:
-    """Return the text of an array. PostgreSQL's text cannot hold NUL, so that can stand between the values."""
-    if not values or None in values:
-        elements = ",".join(["NULL" if value is None else _as_element(value) for value in values])
-    else:
-        elements = _as_element("\0".join(values)).replace("\0", '","')
-    return f"{{{elements}}}"
-
-
-def _as_element(value: str) -> str:
-    return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -31,6 +31,8 @@ class Dialect(Part):
     system_schemas: ClassVar[tuple[str, ...]] = ()
     lookup_join: ClassVar[str] = "JOIN"
     """Joins a list of searched values to the table in which they are looked up."""
+    returns_stored_values: ClassVar[bool] = False
+    """The session returns only text and None, which `decode` leaves as they are."""
     row_numbers: ClassVar[frozenset[str]]
     """System columns, which rows that are not yet written do not have."""
 
@@ -133,4 +135,5 @@ def column_list(names: Sequence[str], alias: str = "") -> str:
 
 def shown_integer(text: str) -> int | str:
     """Return an integer as a number, or as text if many JSON readers would round it."""
-    return int(text) if abs(int(text)) < 2**53 else DecimalText(text)
+    number = int(text)
+    return number if abs(number) < 2**53 else DecimalText(text)
