@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 
@@ -46,8 +46,9 @@ class PostgresqlWriteChecks(WriteChecks):
         return await null_from_session(self._database, self._source, table, action, columns)
 
     async def _require_policies(self, effect: Effect) -> None:
-        own = _grouped(each for each in effect.changes if not each.cause)
-        caused = _grouped(each for each in effect.changes if each.cause)
+        tested = _distinct_cases(effect.changes)
+        own = _grouped(each for each in tested if not each.cause)
+        caused = _grouped(each for each in tested if each.cause)
         groups = [*own, *caused]
         for changes, verdict in zip(groups, await judge(self._database, self._source, groups), strict=True):
             table = changes[0].table
@@ -82,7 +83,7 @@ class PostgresqlWriteChecks(WriteChecks):
         if effect.mode is not Mode.LISTED:
             return {}
         source = self._source
-        groups = _grouped(map(_reversed, effect.changes))
+        groups = _grouped(map(_reversed, _distinct_cases(effect.changes)))
         events = [_event(changes) for changes in groups]
         missing = await together(source.session, [WriterRights(source).for_change(*event) for event in events])
         verdicts = await judge(self._database, source, groups)
@@ -100,6 +101,14 @@ class PostgresqlWriteChecks(WriteChecks):
 
 def _untested(table: Table, subject: str) -> str:
     return f"Remit could not test the row security of {table.label} on every row, so it may still refuse the {subject}."
+
+
+def _distinct_cases(changes: Sequence[RowChange]) -> Sequence[RowChange]:
+    """Only policies test a row's values. Without any, one row stands for all that are changed in the same way."""
+    examples = {(each.table, each.action, each.written, each.cause): each for each in changes}
+    if any(each.table.policies for each in examples.values()):
+        return changes
+    return list(examples.values())
 
 
 def _reversed(change: RowChange) -> RowChange:

@@ -6,18 +6,17 @@ value back before it computes that digest. Any other edit still changes the dige
 
 from __future__ import annotations
 
-import hashlib
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from adapters._database.preview.bookkeeping import bookkeeping_columns
-from adapters._database.preview.prediction import Effect, Mode, compared_columns, digest_of, signature
+from adapters._database.preview.prediction import Effect, Mode, compared_columns, digest_of, signature_hash
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange, by_table
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.display import joined, row_key
+from adapters._database.rows.display import joined, row_keys
 from adapters._database.rows.timestamps import can_advance, is_newer
 
 _VERSION: Final = {"version": "1"}
@@ -138,7 +137,10 @@ def _existing(effect: Effect) -> dict[Table, list[RowChange]]:
 
 def _by_name(dialect: Dialect, changes: Sequence[RowChange]) -> dict[str, RowChange]:
     """Rows whose keys are masked or cut can share a name. They are omitted, so their times must stay as they are."""
-    names = [" ".join(row_key(dialect, change.table, change.before or {}).split()) for change in changes]
+    if not changes:
+        return {}
+    keys = row_keys(dialect, changes[0].table, [change.before or {} for change in changes])
+    names = [" ".join(key.split()) for key in keys]
     counts = Counter(names)
     return {name: change for name, change in zip(names, changes, strict=True) if counts[name] == 1}
 
@@ -149,8 +151,8 @@ def _lines(dialect: Dialect, effect: Effect, table: Table, changes: Sequence[Row
     columns = [name for name in candidates if any(_time(dialect, each, name) != _NO_TIME for each in rows.values())]
     yield "\t".join(columns)
     for name, change in rows.items():
-        fingerprint = hashlib.sha256(ascii(signature(change)).encode()).hexdigest()[:_FINGERPRINT_CHARS]
-        times = (_time(dialect, change, column) for column in columns)
+        fingerprint = signature_hash(change).hex()[:_FINGERPRINT_CHARS]
+        times = [_time(dialect, change, column) for column in columns] if columns else ()
         yield "\t".join([name, fingerprint, "" if change.cause else "own", *times])
 
 

@@ -305,7 +305,9 @@ class SearchDerivation(Derivation):
         return f"{self.query(body, is_distinct=is_distinct)} LIMIT {limit}"
 
     def _assigned(self, cells: Sequence[Cell], before: Row, values: Iterator[Any]) -> dict[str, Value]:
-        assigned = {cell.column.name: self.take(cell.column, values) if cell.sql else cell.value for cell in cells}
+        assigned: dict[str, Value] = {}
+        for cell in cells:
+            assigned[cell.column.name] = self.take(cell.column, values) if cell.sql else cell.value
         if self.unknown_names:
             unknown = {self.dialect.name(name) for name, value in before.items() if isinstance(value, Unknown)}
             assigned |= {cell.column.name: Unknown(cell.sql) for cell in cells if cell.names & unknown}

@@ -53,6 +53,10 @@ def _set_times_aside(effect: Effect, index: int, columns: defaultdict[str, _Colu
     changes: list[RowChange] = []
     for table, group in by_table(effect.changes).items():
         times = _time_columns(table)
+        examples = {(change.action, change.written): change for change in group}
+        if all(times.isdisjoint(compared_columns(change)) for change in examples.values()):
+            changes += group
+            continue
         for change in group:
             names = [name for name in compared_columns(change) if name in times]
             for name in names:

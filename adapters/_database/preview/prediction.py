@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import lru_cache
 from typing import Final
 
 from adapters._database.connection.rounds import together_by_key
@@ -172,12 +173,36 @@ def signature(change: RowChange) -> Hashable:
     return (change.table.root, before, after and tuple(after))
 
 
+def signature_hash(change: RowChange) -> bytes:
+    """Return the hash of a change's signature. It is computed once."""
+    if not change.signature_hash:
+        change.signature_hash = hashlib.sha256(_signature_text(change).encode()).digest()
+    return change.signature_hash
+
+
+def _signature_text(change: RowChange) -> str:
+    """Return `ascii(signature(change))`. For an update, filling in a template takes half the time."""
+    if not (change.before and change.after):
+        return ascii(signature(change))
+    compared, template = _update_template(change.table, change.written)
+    return template % (pick(change.before, compared) + pick(change.after, change.written))
+
+
+class _Placeholder(str):
+    def __repr__(self) -> str:
+        return "\0"  # `ascii` escapes this character in any other text
+
+
+@lru_cache(maxsize=64)
+def _update_template(table: Table, written: tuple[str, ...]) -> tuple[tuple[str, ...], str]:
+    row = dict.fromkeys(table.columns, _Placeholder())
+    example = RowChange(table, (), row, row, written)
+    return compared_columns(example), ascii(signature(example)).replace("%", "%%").replace("\0", "%a")
+
+
 def digest_of(changes: Iterable[RowChange]) -> int:
-    """Return the digest of these changes' signatures."""
-    digest = SetDigest()
-    for change in changes:
-        digest.add(signature(change))
-    return digest.value
+    """Return the value of a `SetDigest` of these changes' signatures."""
+    return sum(map(int.from_bytes, map(signature_hash, changes))) % _DIGEST_MODULUS
 
 
 async def check_expressions(source: RowSource, screened: Screened) -> None:

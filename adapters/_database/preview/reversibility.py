@@ -49,7 +49,7 @@ def suspected_deletions(effect: Effect) -> list[str]:
 def table_obstacle(table: Table, changes: Sequence[RowChange]) -> str:
     """Return why these changes to a table cannot be undone, or an empty string."""
     rows = (row for change in changes for row in (change.before, change.after) if row)
-    if not table.key or any(None in pick(row, table.visible_key) for row in rows):
+    if not table.key or any(row[name] is None for row in rows for name in table.visible_key):
         return f"Rows of {table.label} have no primary key, so an undo could not find them."
     for action, written in dict.fromkeys((change.action, change.written) for change in changes):
         reverse = REVERSE[action]

@@ -100,6 +100,12 @@ class Masker:
         """Return the secrets in a value, as a query would extract them."""
         return [each for span in self.spans(text, settings) for each in extracted(text, span)]
 
+    def are_plain_numbers(self, texts: Collection[str]) -> bool:
+        """Whether all are short numbers without a secret, whatever they were computed from. They are no settings."""
+        if self.stored_in or not all(map(_SHORT_NUMBER.fullmatch, texts)):
+            return False
+        return not self.known.may_be_in("\0".join(texts))
+
     def may_mask(self, texts: Collection[str]) -> bool:
         """Return False if none of these values has a secret. It is much faster than masking each one."""
         whole = "\0".join(texts)
@@ -117,6 +123,20 @@ class Masker:
 
     def spans(self, text: str, settings: Collection[str] = ()) -> list[Span]:
         """Return the secrets of a value, in order and without overlaps."""
+        if not settings and self._is_plain(text):
+            return []
+        return self._search(text, settings)
+
+    def _is_plain(self, text: str) -> bool:
+        """A quick test for the usual value, in which no step of `_search` can find anything."""
+        if self.stored_in or self.known.may_be_in(text):
+            return False
+        if _SHORT_NUMBER.fullmatch(text):
+            return True
+        may_be_document = '"' in text or text.startswith(("---", "a:"))
+        return not (may_be_document or self.computed_from or (self.judges_form and find_secrets(text)))
+
+    def _search(self, text: str, settings: Collection[str]) -> list[Span]:
         if any(self.is_secret(name, text, is_setting=True) for name in settings):
             return [Span(0, len(text))]
         if any(column.is_secret(text, is_stored=True) for column in self.stored_in) and not PSEUDONYM.fullmatch(text):

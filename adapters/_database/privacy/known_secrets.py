@@ -56,7 +56,9 @@ class KnownSecrets:
 
     def may_be_in(self, text: str) -> bool:
         """Return False if no part of the text has a secret."""
-        return any(self._occurring(text)) or bool(self._shared and self._shared.may_be_in(text))
+        if self._secrets and any(self._occurring(text)):
+            return True
+        return self._shared is not None and self._shared.may_be_in(text)
 
     def _index(self, secret: str, is_distinctive: bool) -> None:
         if not secret or secret in self._secrets:

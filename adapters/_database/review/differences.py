@@ -34,6 +34,11 @@ class Difference:
         return [name for name in self.before if name not in self.after]
 
 
+def may_have_parts(value: object) -> bool:
+    """Return False if neither `json_difference` nor `text_difference` can reduce this value."""
+    return isinstance(value, str) and (len(value) > _LONG_CHARS or _looks_like_json(value))
+
+
 def json_difference(name: str, before: object, after: object) -> Difference | None:
     """Return None unless both are JSON objects or both are arrays, and a few of their members differ."""
     if not _looks_like_json(before):

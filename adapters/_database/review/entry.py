@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
+from itertools import groupby
+from operator import attrgetter
 from typing import Any, Final
 
-from adapters._database.review.differences import Difference, as_json, json_difference, text_difference
+from adapters._database.review.differences import Difference, as_json, json_difference, may_have_parts, text_difference
 from adapters._database.review.labels import Labels, label_columns
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.changes import LEFT_OUT, Row, RowChange
-from adapters._database.rows.display import ACTIONS, joined, row_key, shortened, shown
+from adapters._database.rows.display import ACTIONS, joined, row_key, row_keys, shortened, shown, shown_column
 from remit import Change
 
 NEW_VALUE_CHARS_MAX: Final = 10_000
@@ -33,6 +36,44 @@ class Entries:
         key = row_key(self.labels.dialect, change.table, change.before or change.row)
         change = _for_approver(change)
         name = self.labels.name(change.table, change.before or change.row)
+        return self._entry(change, name, key, irreversible)
+
+    def of_all(self, changes: Sequence[RowChange]) -> list[Change]:
+        """Like `of` for each of a table's changes with one action. It works by column, which is much faster."""
+        rows = [change.before or change.row for change in changes]
+        keys = row_keys(self.labels.dialect, changes[0].table, rows)
+        entries: list[Change] = []
+        for (table, _), run in groupby(map(_for_approver, changes), attrgetter("table", "written")):
+            alike = list(run)
+            positions = slice(len(entries), len(entries) + len(alike))
+            names = self.labels.names(table, rows[positions])
+            entries += self._entries(alike, names, keys[positions])
+        return entries
+
+    def _entries(self, changes: Sequence[RowChange], names: Sequence[str], keys: Sequence[str]) -> list[Change]:
+        first = changes[0]
+        if _is_plain_update(first) and not self.alters_nothing:
+            old = self._short_values(first.table, first.written, [change.before or {} for change in changes])
+            new = self._short_values(first.table, first.written, [change.row for change in changes])
+            if old and new:
+                return [
+                    Change(kind="row", name=name, key=key, action=ACTIONS["update"], before=before, after=after)
+                    for name, key, before, after in zip(names, keys, old, new, strict=True)
+                ]
+        return list(map(self._entry, changes, names, keys))
+
+    def _short_values(self, table: Table, written: Sequence[str], rows: Sequence[Row]) -> list[dict[str, Any]] | None:
+        """Return the assigned columns of each row, or None if a value might not be shown whole."""
+        sides: list[dict[str, Any]] = [{} for _ in rows]
+        for name in (name for name in table.visible if name in written):
+            values = shown_column(self.labels.dialect, table, name, [row[name] for row in rows])
+            if any(map(may_have_parts, set(values))):
+                return None
+            for side, value in zip(sides, values, strict=True):
+                side[name] = value
+        return sides
+
+    def _entry(self, change: RowChange, name: str, key: str, irreversible: str = "") -> Change:
         cautions = []
         before: dict[str, Any] | None = None
         after: dict[str, Any] | None = None
@@ -102,6 +143,13 @@ class Entries:
         is_stored_row = after is None or (before is None and not self.is_proposal)
         if is_stored_row and table.visible:
             self.omitted_columns |= {f"{table.label}.{name}" for name in table.hidden}
+
+
+def _is_plain_update(change: RowChange) -> bool:
+    """Whether its entry has only the assigned columns, of which none is left out or gets a label."""
+    table = change.table
+    special = {*table.hidden, *(name for key in table.references for name in key.columns)}
+    return change.action == "update" and bool(table.visible_key) and special.isdisjoint(change.written)
 
 
 @lru_cache(maxsize=64)

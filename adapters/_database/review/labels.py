@@ -12,9 +12,9 @@ from typing import Final
 from adapters._database.connection.client import Database
 from adapters._database.connection.rounds import together
 from adapters._database.rows.catalog import Catalog, ForeignKey, Table
-from adapters._database.rows.changes import Row, RowChange, by_table, known
+from adapters._database.rows.changes import Row, RowChange, Value, by_table, known
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.display import row_name, shown_safely
+from adapters._database.rows.display import row_name, row_names, shown_column_safely
 from adapters._database.rows.source import RowSource
 from remit import Rejected
 
@@ -62,21 +62,42 @@ def _is_link(table: Table) -> bool:
     return sum(set(key.columns) <= set(table.key) for key in table.references) > 1
 
 
+@lru_cache(maxsize=256)
+def _separator(*columns: str) -> str:
+    return " " if list(map(_plain, columns)) == ["firstname", "lastname"] else ", "
+
+
+def _labelled(name: str, label: str) -> str:
+    return f"{name} ({label})" if label else name
+
+
 @dataclass
 class Labels:
     """The rows that a change refers to. Without any, rows are named by their own columns only."""
 
     dialect: Dialect
     parents: dict[_Reference, tuple[Table, Row]] = field(default_factory=dict)
+    _owner_labels: dict[tuple[Table, tuple[Value, ...]], str] = field(default_factory=dict, init=False)
 
     def name(self, table: Table, row: Row) -> str:
         """Return a name such as `customer 41 (Ann Lee)` or `orders 812 of customer 41 (Ann Lee)`."""
-        name = self._own_name(table, row)
+        return self.names(table, [row])[0]
+
+    def names(self, table: Table, rows: Sequence[Row]) -> list[str]:
+        """Like `name` for each row."""
+        labels = self._labels(table, rows)
+        names = row_names(self.dialect, table, rows)
+        if table.visible_key:
+            names = list(map(_labelled, names, labels))
         if not table.references:
-            return name
+            return names
+        self._owner_labels.clear()  # more secrets may be known by now
+        return [self._with_owners(table, *each) for each in zip(rows, names, labels, strict=True)]
+
+    def _with_owners(self, table: Table, row: Row, name: str, label: str) -> str:
         owners = [] if _is_person(table) and label_columns(table) else self._owners(table, row, _LEVELS)
         people = [each for each in owners if _is_person(each[0])]
-        chosen = people or ([] if self._label(table, row) else owners)
+        chosen = people or ([] if label else owners)
         if _is_link(table):
             chosen = [*people, *owners]
         names = list(dict.fromkeys(self._own_name(*each) for each in chosen))[:_OWNERS_MAX]
@@ -92,14 +113,29 @@ class Labels:
 
     def _own_name(self, table: Table, row: Row) -> str:
         label = self._label(table, row) if table.visible_key else ""
-        name = row_name(self.dialect, table, row)
-        return f"{name} ({label})" if label else name
+        return _labelled(row_name(self.dialect, table, row), label)
 
     def _label(self, table: Table, row: Row) -> str:
-        names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
-        texts = [str(shown_safely(self.dialect, table, name, row[name], _CHARS_MAX)) for name in names]
-        separator = " " if [_plain(name) for name in names] == ["firstname", "lastname"] else ", "
-        return separator.join(filter(None, texts))
+        """Return the label of a row to which many others may refer."""
+        content = (table, tuple(map(row.get, label_columns(table))))
+        if content not in self._owner_labels:
+            self._owner_labels[content] = self._labels(table, [row])[0]
+        return self._owner_labels[content]
+
+    def _labels(self, table: Table, rows: Sequence[Row]) -> list[str]:
+        """Each label has the first of the row's label columns that have a value."""
+        parts: list[dict[str, str]] = [{} for _ in rows]
+        for name in label_columns(table):
+            positions = [
+                position
+                for position, row in enumerate(rows)
+                if len(parts[position]) < _PARTS_MAX and isinstance(row.get(name), str)
+            ]
+            values = [rows[position][name] for position in positions]
+            texts = shown_column_safely(self.dialect, table, name, values, _CHARS_MAX)
+            for position, text in zip(positions, texts, strict=True):
+                parts[position][name] = str(text)
+        return [_separator(*each).join(filter(None, each.values())) for each in parts]
 
     def _parent(self, key: ForeignKey, row: Row) -> tuple[Table, Row] | None:
         values = known(map(row.get, key.columns))

@@ -14,7 +14,7 @@ from adapters._database.review.patterns import Patterns
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange, pick
 from adapters._database.rows.display import ACTIONS, joined
-from adapters._database.rows.masking import without_secrets
+from adapters._database.rows.masking import all_without_secrets, without_secrets
 from adapters._database.statement.clauses import Action
 from remit import Change, ChangeList
 
@@ -57,12 +57,12 @@ def list_changes(
     changes = [entry for part in parts for entry in _shown(part, entries, exceptions, room)]
     notes = (_SHORTENED,) if entries.has_cut_value else ()
     is_listed = all(part.patterns is None and part.unknown is None for part in parts)
-    every = [change for part in parts for group in _groups(part.changes).values() for change in group]
+    groups = (group for part in parts for group in _groups(part.changes).values())
     return ChangeList(
         tuple(changes),
         notes=notes,
         summary=(*_sentences(findings), *_omissions(entries)),
-        all_changes=tuple(map(entries.of, every)) if is_listed else (),
+        all_changes=tuple(entry for group in groups for entry in entries.of_all(group)) if is_listed else (),
     )
 
 
@@ -70,7 +70,9 @@ def _without_secrets(
     parts: Sequence[Part], patterns: Sequence[Patterns], labels: Labels, proposed: Collection[str]
 ) -> list[Part]:
     """Mask the rows and the patterns' examples. Each row gets one copy, because exceptions are found by identity."""
-    copies: dict[int, tuple[RowChange, RowChange]] = {}
+    rows = [change for part in parts for change in part.changes]
+    masked_rows = all_without_secrets(labels.dialect, rows, proposed)
+    copies = {id(row): (row, copy) for row, copy in zip(rows, masked_rows, strict=True)}
 
     def masked(change: RowChange) -> RowChange:
         if id(change) not in copies:

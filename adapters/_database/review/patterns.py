@@ -122,10 +122,13 @@ class Patterns:
         table = change.table
         row = change.before or change.row
         for name, column in self.assigned.items():
-            old, new = (shown(self._dialect, table, name, each[name], sys.maxsize) for each in (row, change.row))
+            old = shown(self._dialect, table, name, row[name], sys.maxsize)
+            new = shown(self._dialect, table, name, change.row[name], sys.maxsize)
             column.add(old, new, change)
         for name, groups in list(self.values.items()):
-            groups.setdefault(row[name], Group()).add(change)
+            if row[name] not in groups:
+                groups[row[name]] = Group()
+            groups[row[name]].add(change)
             if len(groups) > _VALUES_MAX:
                 del self.values[name]
 

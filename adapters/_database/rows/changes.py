@@ -33,14 +33,19 @@ Row = Mapping[str, Value]
 RowId = tuple[Hashable, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class RowChange:
     """What one statement does to one row.
+
+    Never change its values. It is not frozen only because that triples the time to make one, and a row needs many.
 
     Attributes:
         id: The row's key before the change. A row without one has a longer ID.
         written: The columns that an UPDATE assigns or an INSERT names.
         cause: The table whose foreign key causes the change. Empty for the statement's own rows.
+        action: What happens to the row.
+        row: The row as the change leaves it, or as it was if it is deleted.
+        signature_hash: Where the function of that name keeps its result.
     """
 
     table: Table
@@ -49,16 +54,16 @@ class RowChange:
     after: Row | None
     written: tuple[str, ...] = ()
     cause: str = ""
+    action: Action = field(init=False, repr=False, compare=False)
+    row: Row = field(init=False, repr=False, compare=False)
+    signature_hash: bytes = field(default=b"", init=False, repr=False, compare=False)
 
-    @property
-    def action(self) -> Action:
-        """What happens to the row."""
-        return "insert" if self.before is None else "delete" if self.after is None else "update"
-
-    @property
-    def row(self) -> Row:
-        """The row as the change leaves it, or as it was if it is deleted."""
-        return self.after or self.before or {}
+    def __post_init__(self) -> None:
+        self.row = self.after or self.before or {}
+        if self.before is None:
+            self.action = "insert"
+        else:
+            self.action = "delete" if self.after is None else "update"
 
     def alters(self, columns: Iterable[str]) -> bool:
         """Whether any of these columns gains, loses or changes its value."""
@@ -76,8 +81,11 @@ class RowChange:
 
 def pick(row: Row, columns: Iterable[str]) -> tuple[Value, ...]:
     """Return some of a row's values."""
-    if isinstance(columns, tuple) and len(columns) == 1:  # most keys, for which this is three times as fast
-        return (row[columns[0]],)
+    if type(columns) is tuple:  # most keys and assignments are short, and a comprehension takes three times as long
+        if len(columns) == 1:
+            return (row[columns[0]],)
+        if len(columns) == 2:
+            return (row[columns[0]], row[columns[1]])
     return tuple([row[name] for name in columns])
 
 
@@ -136,12 +144,15 @@ class Budget:
         """Count one row, given its versions, and return whether it fits."""
         self.rows -= 1
         largest = 0
-        for row in filter(None, rows):
+        for row in rows:
+            if not row:
+                continue
             chars = 0
             for value in row.values():
                 if isinstance(value, str):
                     chars += len(value)
-            largest = max(largest, chars)
+            if chars > largest:
+                largest = chars
         self.chars -= largest
         return self.rows >= 0 and self.chars >= 0
 
@@ -216,7 +227,8 @@ class Overlay:
             }
             for change in group:
                 if change.after is not None:
-                    row = {**change.after, **stale[change.action, change.written]}
+                    maintained = stale[change.action, change.written]
+                    row = {**change.after, **maintained} if maintained else change.after
                     new_id = pick(row, key)
                     is_duplicate = new_id in rows and not self.is_disturbed(table)  # both stay, to be refused
                     rows[new_id if new_id and None not in new_id and not is_duplicate else (object(),)] = row

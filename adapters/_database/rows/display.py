@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from adapters._database.rows.catalog import Table, Trigger
-from adapters._database.rows.changes import Masked, Row, Unknown, Value, pick
+from adapters._database.rows.changes import Masked, Row, Unknown, Value, known, pick
 from adapters._database.rows.dialect import Dialect
 from remit import ChangeAction, Fact
 
@@ -39,6 +39,31 @@ def shown_safely(dialect: Dialect, table: Table, name: str, value: Value, chars_
     if table.masker and isinstance(value, str) and isinstance(text, str):
         text = table.column_maskers.get(name, table.masker).value(text)
     return shortened(text, chars_max)
+
+
+def shown_column(dialect: Dialect, table: Table, name: str, values: Sequence[Value]) -> list[Any]:
+    """Like `shown` for each of a column's values, without cutting them."""
+    column = table.columns[name]
+    if column.is_unreviewed:
+        return [shown(dialect, table, name, value, sys.maxsize) for value in values]
+    return [
+        dialect.show(value, column) if isinstance(value, str) else shown(dialect, table, name, value, sys.maxsize)
+        for value in values
+    ]
+
+
+def shown_column_safely(
+    dialect: Dialect, table: Table, name: str, values: Sequence[Value], chars_max: int
+) -> list[Any]:
+    """Like `shown_safely` for each of a column's values. A value that repeats is searched for secrets once."""
+    distinct = list(set(values))
+    texts = dict(zip(distinct, shown_column(dialect, table, name, distinct), strict=True))
+    masker = table.masker and table.column_maskers.get(name, table.masker)
+    for value, text in texts.items():
+        if isinstance(text, str):
+            masked = masker.value(text) if masker and isinstance(value, str) else text
+            texts[value] = shortened(masked, chars_max)
+    return [texts[value] for value in values]
 
 
 def shortened(value: object, chars_max: int) -> Any:
@@ -73,6 +98,21 @@ def row_name(dialect: Dialect, table: Table, row: Row, chars_max: int = _NAME_CH
     if len(key) == 1:
         return f"{table.label} {shown_safely(dialect, table, key[0], values[0], chars_max)}"
     return f"{table.label} ({shown_values(dialect, table, key, values, chars_max)})"
+
+
+def row_keys(dialect: Dialect, table: Table, rows: Sequence[Row]) -> list[str]:
+    """Like `row_key` for each row."""
+    return row_names(dialect, table, rows, _KEY_CHARS_MAX)
+
+
+def row_names(dialect: Dialect, table: Table, rows: Sequence[Row], chars_max: int = _NAME_CHARS_MAX) -> list[str]:
+    """Like `row_name` for each row."""
+    if len(table.visible_key) == 1:
+        (name,) = table.visible_key
+        values = [row[name] for row in rows]
+        if known(values):
+            return [f"{table.label} {text}" for text in shown_column_safely(dialect, table, name, values, chars_max)]
+    return [row_name(dialect, table, row, chars_max) for row in rows]
 
 
 def list_first(names: Sequence[str], limit: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from itertools import islice
@@ -9,7 +10,8 @@ from typing import Final
 
 from adapters._database.privacy.credentials import Span, extracted, with_masks
 from adapters._database.privacy.known_secrets import KnownSecrets
-from adapters._database.rows.changes import Masked, Row, RowChange
+from adapters._database.rows.catalog import Column
+from adapters._database.rows.changes import Masked, Row, RowChange, Value, by_table
 from adapters._database.rows.dialect import Dialect
 from remit import CREDENTIAL_MASK, Rejected
 
@@ -28,9 +30,38 @@ def without_secrets(dialect: Dialect, change: RowChange, proposed: Collection[st
     `proposed` has the strings in the agent's statements. A new secret among them is shown, because Remit did not read
     it, and the approver must see what is written.
     """
+    return _masked(dialect, change, _shown_columns(change), proposed)
+
+
+def all_without_secrets(dialect: Dialect, changes: Sequence[RowChange], proposed: Collection[str]) -> list[RowChange]:
+    """Like `without_secrets` for each change. A column of plain numbers is cleared as a whole."""
+    groups = defaultdict(list)
+    for change in changes:
+        groups[change.table, change.action, change.written].append(change)
+    searched = {
+        event: [name for name in _shown_columns(group[0]) if not _has_plain_numbers(dialect, group, name)]
+        for event, group in groups.items()
+    }
+    return [_masked(dialect, each, searched[each.table, each.action, each.written], proposed) for each in changes]
+
+
+def _has_plain_numbers(dialect: Dialect, changes: Sequence[RowChange], name: str) -> bool:
+    table = changes[0].table
+    masker = table.column_maskers.get(name, table.masker)
+    if masker is None or name in table.name_columns:
+        return False
+    values = {row.get(name) for change in changes for row in (change.before, change.after) if row}
+    return masker.are_plain_numbers(_texts(dialect, table.columns[name], values))
+
+
+def _texts(dialect: Dialect, column: Column, values: Iterable[Value]) -> list[str]:
+    return [str(dialect.show(value, column)) for value in values if isinstance(value, str)]
+
+
+def _masked(dialect: Dialect, change: RowChange, names: Sequence[str], proposed: Collection[str]) -> RowChange:
     old: dict[str, Masked] = {}
     new: dict[str, Masked] = {}
-    for name in _shown_columns(change):
+    for name in names:
         before = _text(dialect, change, change.before or {}, name)
         after = _text(dialect, change, change.after or {}, name)
         old_spans = _spans(dialect, change, name, before)
@@ -72,11 +103,17 @@ def refuse_mask(sql: str) -> None:
 
 def refuse_computed_mask(dialect: Dialect, changes: Iterable[RowChange]) -> None:
     """Raises Rejected if a row would gain the mask, however the statement spells it."""
-    for change in changes:
-        for name in change.written:
-            has_mask = CREDENTIAL_MASK in _text(dialect, change, change.after or {}, name)
-            if has_mask and CREDENTIAL_MASK not in _text(dialect, change, change.before or {}, name):
+    for table, group in by_table(changes).items():
+        for name in {name for change in group for name in change.written}:
+            values = {change.row.get(name) for change in group}
+            has_mask = CREDENTIAL_MASK in "".join(_texts(dialect, table.columns[name], values))
+            if has_mask and any(_gains_mask(dialect, change, name) for change in group):
                 raise Rejected("masked_value", _MASK_WRITTEN)
+
+
+def _gains_mask(dialect: Dialect, change: RowChange, name: str) -> bool:
+    has_mask = name in change.written and CREDENTIAL_MASK in _text(dialect, change, change.after or {}, name)
+    return has_mask and CREDENTIAL_MASK not in _text(dialect, change, change.before or {}, name)
 
 
 def _shown_columns(change: RowChange) -> list[str]:

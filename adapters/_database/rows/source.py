@@ -100,6 +100,8 @@ class RowSource:
 
     def decode(self, columns: Sequence[str], values: Sequence[Any]) -> Row:
         """Make a row of the first values of a result."""
+        if self.dialect.returns_stored_values:
+            return dict(zip(columns, values))  # noqa: B905 (the lengths differ, and a keyword slows every row)
         return dict(zip(columns, map(self.dialect.decode, values), strict=False))
 
     def lock(self, table: Table, alias: str) -> str:

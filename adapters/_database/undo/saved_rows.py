@@ -78,8 +78,10 @@ def _trimmed(change: RowChange) -> RowChange:
         return change
     if change.before is None:
         return replace(change, after=_part(change.after, key))
-    written = tuple(name for name in change.written if change.alters([name]))
-    names = (*key, *written, *automatic_stamps(change))
+    written = tuple([name for name in change.written if change.before[name] != change.after[name]])
+    names = key + written
+    if change.table.automatic_stamps:
+        names += tuple(automatic_stamps(change))
     return change.with_rows(_part(change.before, names), _part(change.after, names), written)
 
 
@@ -117,7 +119,7 @@ async def _left(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> list
         for change in changes:
             row = stored[table].get(change.id, change.after) if change.after else None
             if row is not None and change.before is not None:
-                row = _part(row, (name for name in (*table.key, *change.written) if name in row))
+                row = {name: row[name] for name in table.key + change.written if name in row}
             left.append(change.with_rows(change.before, row))
     return left
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import repeat
 from typing import Any
 
 from adapters._database.connection.client import Database
@@ -42,7 +43,7 @@ def digest(found: Forecast) -> str:
         for change in effect.changes:
             key = change.table.visible_key
             values = pick(change.row, (*key, *change.written))
-            if not key or any(isinstance(value, Unknown) for value in values):
+            if not key or any(map(isinstance, values, repeat(Unknown))):
                 return ""
             rows.add((change.table.root, change.id, change.written, values))
     return f"{rows.value:x}"

@@ -107,14 +107,15 @@ def require_stored(
     """Return the changes with their stored values. Raises Rejected unless those are the approved ones."""
     done = []
     for table, changes in by_table(_keyed(source, locked)).items():
+        key = source.key(table)
         for change in changes:
-            row = stored[table].get(pick(change.row, source.key(table)))
+            row = stored[table].get(pick(change.row, key))
             assigned = effect.bound_values(change, row) if row else {}
             is_expected = row is None if change.after is None else row is not None and _has_values(row, assigned)
             if not is_expected and not table.is_inherited:
                 name = row_name(source.dialect, table, change.row)
                 raise other_outcome(effect.triggers, f"did not {change.action} {name} as approved")
-            done.append(change.with_rows(change.before, row))
+            done.append(change if row == change.after else change.with_rows(change.before, row))
     return done
 
 
