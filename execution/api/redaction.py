@@ -121,29 +121,38 @@ def _as_text(value: object) -> str:
 def _contains_known_secret(value: object, secrets: Collection[str]) -> bool:
     """Whether a value contains a secret or a protected credential: in any case, URL-encoded or in base64."""
     text = json.dumps(value, default=str, ensure_ascii=False)
-    texts = {each.lower() for each in (text, unquote(text), unquote_plus(text), unquote(unquote(text)))}
+    texts = set(map(str.lower, {text, unquote(text), unquote_plus(text), unquote(unquote(text))}))
     texts.add(_JSON_ESCAPE.sub(lambda found: chr(int(found[1] or "2f", 16)), text).lower())
     known = _all_secrets(secrets)
     forms = (
         form for secret in known if _SECRET_LENGTH_MIN <= len(secret) <= len(text) for form in _secret_encodings(secret)
     )
-    return any(form.lower() in each for form in forms for each in texts)
+    return any(form in each for form in set(map(str.lower, forms)) for each in texts)
 
 
 def mask_secrets(text: str, secrets: Collection[str]) -> str:
     """Replace the secrets in a text. If one is encoded in a way that cannot be cut out, the whole text is withheld."""
-    forms = {
-        form
-        for secret in _all_secrets(secrets)
-        if len(secret) >= _SECRET_LENGTH_MIN
-        for form in _secret_encodings(secret)
-    }
+    forms, pattern = _forms_and_pattern(tuple(_all_secrets(secrets)))
+    text = without_credentials(text, secrets)
+    masked = re.sub(pattern, MASK, text, flags=re.IGNORECASE) if _may_contain(text, forms) else text
+    return _WITHHELD if _contains_known_secret(masked, secrets) else masked
+
+
+@lru_cache(maxsize=16)
+def _forms_and_pattern(secrets: tuple[str, ...]) -> tuple[frozenset[str], str]:
+    """A page masks hundreds of texts with the same secrets."""
+    forms = {form for secret in secrets if len(secret) >= _SECRET_LENGTH_MIN for form in _secret_encodings(secret)}
     forms |= {encode(form, errors="replace") for form in forms for encode in (quote, quote_plus)}
     forms |= {form.replace("/", "\\/") for form in forms}  # PHP escapes slashes in JSON
-    pattern = "|".join(map(re.escape, sorted(forms, key=len, reverse=True)))
-    text = without_credentials(text, secrets)
-    masked = re.sub(pattern, MASK, text, flags=re.IGNORECASE) if forms else text
-    return _WITHHELD if _contains_known_secret(masked, secrets) else masked
+    return frozenset(forms), "|".join(map(re.escape, sorted(forms, key=len, reverse=True)))
+
+
+def _may_contain(text: str, forms: Collection[str]) -> bool:
+    """A pattern that ignores case is slow in a long text. Only in ASCII does a search in lower case find the same."""
+    if not (text.isascii() and all(map(str.isascii, forms))):
+        return bool(forms)
+    lower = text.lower()
+    return any(form.lower() in lower for form in forms)
 
 
 def mask_both(old: str, new: str, secrets: Collection[str]) -> tuple[str, str]:

@@ -21,30 +21,45 @@ _CUT_MARK: Final = "…"
 
 def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
     """Return the compressed list, or an empty string if it is too large. `mask` removes secrets from a text."""
-    whole = json.dumps([_row(change, str, sys.maxsize) for change in changes], ensure_ascii=False)
-    if mask(whole) == whole:  # masking each text by itself takes much longer
+    whole_rows = [_row(change, str, sys.maxsize) for change in changes]
+    whole = json.dumps(whole_rows, ensure_ascii=False)
+    has_secrets = mask(whole) != whole
+    if not has_secrets:  # masking each text by itself takes much longer
         mask = str
+    longest = _longest_value(whole_rows)
     for chars_max in _VALUE_CHARS_MAX:
-        rows = [_row(change, mask, chars_max) for change in changes]
-        packed = zlib.compress(json.dumps(rows).encode())
+        if has_secrets or longest > chars_max:
+            text = json.dumps([_row(change, mask, chars_max) for change in changes])
+        elif whole.isascii() and "\x7f" not in whole:  # there is nothing more to escape
+            text = whole
+        else:
+            text = json.dumps(whole_rows)
+        packed = zlib.compress(text.encode())
         if len(packed) <= PACKED_BYTES_MAX:
             return base64.b64encode(packed).decode()
     return ""
 
 
+def _longest_value(rows: Iterable[list[Any]]) -> int:
+    sides = [side for row in rows for side in row[-2:]]
+    fields = [value for side in sides if isinstance(side, dict) for value in side.values()]
+    return max((len(value) for value in sides + fields if isinstance(value, str)), default=0)
+
+
 def _row(change: Change, mask: Callable[[str], str], chars_max: int) -> list[Any]:
-    values = [_cut(each, mask, chars_max) for each in (change.before, change.after)]
-    return [change.action, mask(change.kind), mask(change.name), mask(change.key), *values]
+    before = _cut(change.before, mask, chars_max)
+    after = _cut(change.after, mask, chars_max)
+    return [change.action, mask(change.kind), mask(change.name), mask(change.key), before, after]
 
 
 def _cut(value: ChangeValue, mask: Callable[[str], str], chars_max: int) -> Any:
-    if isinstance(value, Mapping):
+    if isinstance(value, (dict, Mapping)):  # the first test is much faster
         return {mask(name): _cut_field(each, mask, chars_max) for name, each in value.items()}
     return _cut_field(value, mask, chars_max)
 
 
 def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> object:
-    if value is None or isinstance(value, int | float):
+    if value is None or isinstance(value, (int, float)):
         return value
     if isinstance(value, Decimal):
         return [format(value, "f")]  # only a number is stored as a list
