@@ -113,7 +113,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "execution.store._commands.registry": ("execution.core.states:EffectClass",),
     "execution.store.opening": ("execution.store._batches.concurrent_executor:ConcurrentExecutor",),
-    "execution.store.postgresql": ("sys:",),
+    "execution.store._drivers.postgresql": ("sys:",),
     "execution.tracing": ("execution.core.command:Command",),
     "execution.views.articles": ("execution.sagas.publishing._site.take_over:check_take_over",),
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store._commands.acts:"),
