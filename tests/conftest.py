@@ -13,6 +13,7 @@ from server.cli.main import GC_THRESHOLDS
 from tests.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 from tests.stage import caches, starter
 from tests.support import loop_clock, ports, result_schemas, sampling
+from tests.support.availability import unavailable
 from tests.support.case_sample import omitted_tests
 from tests.support.file_times import FileTimes
 from tests.support.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
@@ -200,13 +201,6 @@ def smtp() -> Iterator[Mailbox]:
     """A real SMTP server on loopback with an empty mailbox."""
     with smtp_server() as mailbox:
         yield mailbox
-
-
-def unavailable(reason: str) -> None:
-    """Skip with the reason on a developer's machine; on CI nothing is skipped."""
-    if os.environ.get("CI", "").lower() in {"1", "true"}:
-        pytest.fail(reason, pytrace=False)
-    pytest.skip(reason)
 
 
 @pytest.fixture

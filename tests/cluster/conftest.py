@@ -1,7 +1,7 @@
 import pytest
 
 from tests.cluster.chaos import missing_packages
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 
 
 @pytest.fixture(scope="session")

@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
+from tests.support.availability import unavailable
 
 PACKAGES = ("server", "capabilities", "execution", "adapters")
 RELEASES = {

@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.e2e.http_world import Reachable, reachable, token_of
 from tests.e2e.world import Home
+from tests.support.availability import unavailable
 from tests.testbeds.clients import conformance, missing_clients
 
 EXPECTED: Final = Path(__file__).with_name("mcp_expected_failures.yaml")

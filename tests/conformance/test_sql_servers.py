@@ -12,8 +12,8 @@ from adapters.sql.provisioning import SqlServices
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Refused, Unprepared
 from execution.ports import Severity
 from tests.conformance.beds import carry_out
-from tests.conftest import unavailable
 from tests.execution.store.postgres import fresh_database
+from tests.support.availability import unavailable
 from tests.support.intents.built_in import CHANGED, SERVICE
 from tests.testbeds.pgbouncer import PROGRAM, pgbouncer
 

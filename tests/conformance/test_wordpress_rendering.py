@@ -9,9 +9,9 @@ from execution.sagas.publishing._content.content import render, with_structured_
 from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
 from execution.text.comparison import compare_rendering, same_text
 from execution.text.escaping import escape_text
-from tests.conftest import unavailable
 from tests.e2e.real import fresh_name, page
 from tests.support.articles import EVERYTHING, RandomArticle, Shown
+from tests.support.availability import unavailable
 from tests.support.browser import browser, missing_browser
 
 LOOPBACK_ONLY = ("--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")

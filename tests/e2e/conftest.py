@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.e2e.terminal import Terminal
 from tests.e2e.world import ForkingHome, Home, Served, served
+from tests.support.availability import unavailable
 from tests.support.browser import Browser, browser, missing_browser
 
 

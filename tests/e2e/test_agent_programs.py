@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.repo.tree import text
+from tests.support.availability import unavailable
 from tests.support.sampling import sampled
 from tests.testbeds.agents.isolation import missing_tools, start_isolated
 from tests.testbeds.agents.programs import PROGRAMS

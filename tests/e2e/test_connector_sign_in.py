@@ -15,10 +15,10 @@ from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import AuthorizationCodeResult, OAuthClientMetadata
 
 from tests.adapters.raw_server import self_signed
-from tests.conftest import unavailable
 from tests.e2e.http_world import listening
 from tests.e2e.world import Agent
 from tests.stage.starter import launching
+from tests.support.availability import unavailable
 from tests.support.browser import browser, missing_browser
 from tests.support.ports import free_port
 from tests.support.services import SYSTEM_PATH

@@ -23,8 +23,8 @@ from mcp.client.stdio import stdio_client
 
 from server._isolated import service
 from server._isolated.code import copy_code
-from tests.conftest import unavailable
 from tests.e2e.world import Agent, answer
+from tests.support.availability import unavailable
 from tests.support.desk import Desk, Finished
 from tests.support.releases import Browser
 from tests.testbeds import fake_systemctl, tools_mcp

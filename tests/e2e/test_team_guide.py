@@ -8,10 +8,10 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.repo.tree import text
 from tests.support.access.laptops import READ, Laptop, credit_proposal, finishes, is_refused, propose, succeeds
 from tests.support.access.laptops import shop as shop
+from tests.support.availability import unavailable
 from tests.support.browser import missing_browser
 from tests.support.desk import Desk
 from tests.testbeds.shared_server import shared_server

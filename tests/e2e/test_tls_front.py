@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from tests.adapters.raw_server import self_signed
-from tests.conftest import unavailable
 from tests.e2e.http_world import as_configured, reachable
 from tests.e2e.world import Home, answer
 from tests.stage.starter import launching
+from tests.support.availability import unavailable
 from tests.support.ports import free_port
 from tests.support.services import SYSTEM_PATH
 from tests.support.transport.reverse_proxies import running_nginx, shown

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.e2e.agent_home import session
 from tests.evals.everyday_site import REQUESTS, Site
+from tests.support.availability import unavailable
 from tests.support.desk import OPERATOR, Desk
 from tests.support.services import missing_services, wordpress_for_run
 

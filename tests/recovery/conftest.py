@@ -14,8 +14,8 @@ from server.configuration.loader import load_config
 from server.installation import Installation
 from server.intents.ports import StoredArtifacts
 from server.jobs import restore_check
-from tests.conftest import unavailable
 from tests.integration.world import INSTALLATION, Process, World, proposal, world_at
+from tests.support.availability import unavailable
 from tests.support.desk import Desk, furnish
 from tests.testbeds.postgres_cluster import Postgres, private_postgres, program
 

@@ -8,8 +8,8 @@ import tomllib
 import pytest
 
 from tests.compat.conftest import RELEASES
-from tests.conftest import unavailable
 from tests.repo.tree import PRODUCT, ROOT, anchors, text
+from tests.support.availability import unavailable
 
 DOCS = ROOT / "docs"
 REDIRECTS = tomllib.loads(text("docs/redirects.toml"))

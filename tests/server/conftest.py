@@ -12,9 +12,9 @@ from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from tests.conftest import unavailable
 from tests.integration.world import INSTALLATION, World, world_at
 from tests.server.console.visitor import Visitor
+from tests.support.availability import unavailable
 from tests.support.browser import browser, missing_browser
 from tests.support.console.browsing import Threaded
 from tests.support.desk import OPERATOR, Desk, furnish

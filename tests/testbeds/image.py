@@ -12,8 +12,8 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.conftest import unavailable
 from tests.repo.tree import ROOT
+from tests.support.availability import unavailable
 from tests.support.scratch import scratch_parent
 from tests.testbeds.child import Child
 

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 import httpx
 
 from tests.adapters.raw_server import self_signed
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.ports import free_port
 from tests.support.services import SYSTEM_PATH
 from tests.testbeds.child import Child

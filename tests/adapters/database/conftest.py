@@ -15,7 +15,7 @@ from adapters._database.postgresql.pipeline import Pipeline
 from tests.adapters.database import zones
 from tests.adapters.database.beds import MysqlBed, PostgresqlBed, SqliteBed
 from tests.adapters.database.distance import at_distance
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.connectors import connector_home
 from tests.testbeds import mysql_server
 

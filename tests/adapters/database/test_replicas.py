@@ -13,7 +13,7 @@ from adapters._database.setup import replica as replica_setup
 from tests.adapters.database.conftest import MYSQL_PRODUCTS
 from tests.adapters.database.replicas import replicated
 from tests.adapters.database.wrapping import change, doctors_warnings, section, traces, wrap, wrapped
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.connectors import connected
 from tests.support.database.reads import client_of, query, refusal
 from tests.testbeds import mysql_server, postgres_cluster

@@ -9,7 +9,7 @@ import pytest
 from execution.api.model import Secret
 from tests.adapters.kubernetes.kubeconfigs import Plugin
 from tests.adapters.kubernetes.shop import Shop, direct, manifest
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.kubernetes.faults import Worker, WriteProxy
 from tests.support.services import wait_until
 from tests.testbeds.kubelet import running_kubelet

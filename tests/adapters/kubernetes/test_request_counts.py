@@ -8,7 +8,7 @@ import yaml
 
 from adapters._kubernetes.connection import inventory
 from tests.adapters.kubernetes.shop import chart
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.connectors import call, connected
 from tests.support.sampling import sampled
 from tests.testbeds.kubernetes import PROGRAMS, control_plane

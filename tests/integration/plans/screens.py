@@ -9,7 +9,7 @@ from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.transport.http_server import bind, serve
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.browser import browser, missing_browser
 from tests.support.console.browsing import Threaded
 from tests.testbeds.third_party.servers import installed

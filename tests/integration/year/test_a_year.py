@@ -8,11 +8,11 @@ from contextlib import aclosing
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.integration.year import outages, passing_time, system_changes
 from tests.integration.year.clock import DAY
 from tests.integration.year.life import RESTOCK, Life
 from tests.integration.year.shop import Shop
+from tests.support.availability import unavailable
 from tests.support.sampling import sampled
 from tests.testbeds.postgres_cluster import private_postgres, program
 

@@ -17,7 +17,7 @@ from server._clients.files import config_file_of
 from server._setup import user_service
 from server.cli._run import up_protection
 from server.configuration.loader import ConfigError, load_config
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.support.desk import Desk
 
 

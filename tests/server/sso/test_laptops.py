@@ -6,10 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.server.sso.conftest import age_checks, setup_command
 from tests.support.access.laptops import READ, Laptop, credit_proposal, is_refused, succeeds
 from tests.support.access.laptops import shop as shop
+from tests.support.availability import unavailable
 from tests.support.browser import missing_browser
 from tests.support.desk import Desk
 from tests.support.services import wait_until

@@ -11,7 +11,7 @@ import pytest
 
 from _remit import hide_home
 from server.wrapping import _hidden_home
-from tests.conftest import unavailable
+from tests.support.availability import unavailable
 from tests.testbeds.third_party.servers import installed
 from tests.testbeds.tools_mcp import Upstream, tool
 

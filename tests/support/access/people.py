@@ -11,10 +11,10 @@ from server.console.app import console_app
 from server.doctor._sso import check_sso
 from server.jobs.digest import claim_due_alerts
 from server.transport.http_server import bind, serve
-from tests.conftest import unavailable
 from tests.integration.plans.screens import Phone
 from tests.server.console.passkeys import Device
 from tests.server.people.conftest import URL, editing, in_both, rename
+from tests.support.availability import unavailable
 from tests.support.browser import browser, missing_browser
 from tests.testbeds.shared_server import TlsProxy
 

@@ -15,8 +15,8 @@ from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.transport.http_server import bind, serve
-from tests.conftest import unavailable
 from tests.integration.world import world_at
+from tests.support.availability import unavailable
 from tests.testbeds.clients import cache
 
 BROWSER_MARKS = [pytest.mark.services, pytest.mark.xdist_group("console-browser")]

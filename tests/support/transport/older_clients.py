@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.conftest import unavailable
 from tests.e2e.world import ROUNDS_MAX
+from tests.support.availability import unavailable
 from tests.testbeds.clients import missing_clients
 
 

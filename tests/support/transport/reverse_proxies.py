@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.adapters.raw_server import self_signed
-from tests.conftest import unavailable
 from tests.e2e.world import COMMAND_MAX_S
 from tests.repo.tree import text
+from tests.support.availability import unavailable
 from tests.support.services import SYSTEM_PATH
 
 
