@@ -19,7 +19,6 @@ from execution.core.unit_of_work import CommitUnit
 from execution.store._batches import executors
 from execution.store._batches.batch import BATCH_MAX, BatchWriter
 from execution.store._batches.jobs import AdmissionWork, StoreJob, UnitWork
-from execution.store._batches.thread_switching import QUICK_SWITCHES
 from execution.store._drivers.engine import WRITERS_MAX
 from execution.store.errors import StoreClosed, StoreUnavailable
 
@@ -111,8 +110,7 @@ class ConcurrentExecutor:
         return max(_JOBS_MAX[kind], share)
 
     def _run_batch(self, loop: asyncio.AbstractEventLoop, kind: _BatchKind, jobs: list[StoreJob]) -> None:
-        with QUICK_SWITCHES:
-            executors.run_batch(self._writer, jobs, lambda _: None)
+        executors.run_batch(self._writer, jobs, lambda _: None)
         if not loop.is_closed():
             loop.call_soon_threadsafe(self._finish_batch, kind, jobs)
 
