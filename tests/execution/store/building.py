@@ -123,6 +123,14 @@ async def accept(store: Store, root: str, *, until_ms: int = LATER, details: str
     return saga
 
 
+async def claimed(store: Store, root: str, **accepting: Any) -> SagaState:
+    """A stored saga whose lease was taken through this store."""
+    draft = draft_of(await accept(store, root, **accepting))
+    draft.set(root, lease_owner="worker", lease_epoch=1)
+    await store.commit(draft.unit())
+    return draft.committed()
+
+
 def draft_of(saga: SagaState, now_ms: int = NOW) -> UnitOfWork:
     """A draft of the worker's."""
     return UnitOfWork(saga, actor="worker", now_ms=now_ms)
