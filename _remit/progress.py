@@ -9,9 +9,9 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from typing import Final
+from typing import Final, Self
 
-from _remit.timeouts import timeout
+from _remit.timeouts import Interruptible, timeout
 
 NOTE_CHARS_MAX: Final = 120
 _TIMER_PRECISION_S: Final = 0.001
@@ -32,6 +32,14 @@ class Activity:
         self.requests = 0
         self.open_requests = 0
         self.note = ""
+
+    def __enter__(self) -> Self:
+        self._enclosing = _ACTIVITIES.get()
+        _ACTIVITIES.set((*self._enclosing, self))
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        _ACTIVITIES.set(self._enclosing)
 
     def advance(self) -> None:
         """Record that the work has just made progress."""
@@ -116,16 +124,9 @@ def awaiting_response() -> Iterator[None]:
             activity.advance()
 
 
-@contextmanager
-def tracking() -> Iterator[Activity]:
+def tracking() -> Activity:
     """Record the activity of the block and of the tasks and threads that it starts. Enclosing blocks see it too."""
-    activity = Activity()
-    outer = _ACTIVITIES.get()
-    _ACTIVITIES.set((*outer, activity))
-    try:
-        yield activity
-    finally:
-        _ACTIVITIES.set(outer)
+    return Activity()
 
 
 @contextmanager
@@ -139,32 +140,33 @@ def untracked() -> Iterator[None]:
         _ACTIVITIES.set(outer)
 
 
-@asynccontextmanager
-async def progress_limit(idle_s: float, ceiling_s: float) -> AsyncIterator[None]:
+class _ProgressLimit(Interruptible):
+    def __init__(self, idle_s: float, ceiling_s: float) -> None:
+        super().__init__()
+        self._idle_s = idle_s
+        self._ceiling_s = ceiling_s
+        self._activity = Activity()
+
+    def _begin(self) -> None:
+        self._ceiling_at_s = self.loop.time() + self._ceiling_s
+        self._timer = self.loop.call_later(min(self._idle_s, self._ceiling_s), self._check)
+        self._activity.__enter__()
+
+    def _end(self) -> None:
+        self._timer.cancel()
+        self._activity.__exit__()
+
+    def _check(self) -> None:
+        idle_left_s = self._idle_s - self._activity.idle_s()
+        total_left_s = self._ceiling_at_s - self.loop.time()
+        if idle_left_s <= _TIMER_PRECISION_S:
+            self.interrupt(NoProgress())
+        elif total_left_s <= _TIMER_PRECISION_S:
+            self.interrupt(CeilingReached())
+        else:
+            self._timer = self.loop.call_later(min(idle_left_s, total_left_s), self._check)
+
+
+def progress_limit(idle_s: float, ceiling_s: float) -> Interruptible:
     """Stop the block with NoProgress after `idle_s` without progress, or with CeilingReached after `ceiling_s`."""
-    loop = asyncio.get_running_loop()
-    ceiling_at_s = loop.time() + ceiling_s
-    cause: TimeoutError | None = None
-    timer: asyncio.TimerHandle
-
-    def check() -> None:
-        nonlocal cause, timer
-        idle_left_s = idle_s - activity.idle_s()
-        total_left_s = ceiling_at_s - loop.time()
-        if min(idle_left_s, total_left_s) > _TIMER_PRECISION_S:
-            timer = loop.call_later(min(idle_left_s, total_left_s), check)
-            return
-        cause = NoProgress() if idle_left_s <= _TIMER_PRECISION_S else CeilingReached()
-        limit.reschedule(loop.time())
-
-    with tracking() as activity:
-        timer = loop.call_later(min(idle_s, ceiling_s), check)
-        try:
-            async with timeout(None) as limit:
-                yield
-        except TimeoutError:
-            if cause is None:
-                raise
-            raise cause from None
-        finally:
-            timer.cancel()
+    return _ProgressLimit(idle_s, ceiling_s)

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TypeVar
 
 from _remit.progress import Activity, tracking
-from _remit.timeouts import timeout
+from _remit.timeouts import Interruptible
 from execution.core._decisions.apply import is_aborting, throttle_name
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import UnitOfWork
@@ -31,19 +31,14 @@ async def run_preview(leased: LeasedSaga, command_id: str, work: Awaitable[T]) -
     env = leased.env
     with tracking() as activity:
         monitor = _Monitor(leased, command_id, activity, began_at_ms=env.clock.now_ms())
-        try:
-            async with timeout(None) as scope:
-                first_s = min(REPORT_INTERVAL_S, leased.renewal_due_in_s())
-                timer = asyncio.get_running_loop().call_later(first_s, monitor.start, scope)
-                try:
-                    result = await work
-                finally:
-                    timer.cancel()
-                    await monitor.stop()
-        except TimeoutError:
-            if scope.expired():
-                raise PreviewStopped(command_id) from None
-            raise
+        async with Interruptible() as scope:
+            first_s = min(REPORT_INTERVAL_S, leased.renewal_due_in_s())
+            timer = scope.loop.call_later(first_s, monitor.start, scope)
+            try:
+                result = await work
+            finally:
+                timer.cancel()
+                await monitor.stop()
     await monitor.clear_progress()
     return result
 
@@ -62,7 +57,7 @@ class _Monitor:
     def interval_s(self) -> float:
         return min(REPORT_INTERVAL_S, self.leased.env.settings.renew_s)
 
-    def start(self, scope: asyncio.Timeout) -> None:
+    def start(self, scope: Interruptible) -> None:
         self.task = asyncio.create_task(self._run(scope), name="remit-preview")
 
     async def stop(self) -> None:
@@ -78,10 +73,10 @@ class _Monitor:
         with suppress(StoreError):  # the report expires anyway
             await env.store.transact(clear, locks=preview_progress.LOCKS)
 
-    async def _run(self, scope: asyncio.Timeout) -> None:
+    async def _run(self, scope: Interruptible) -> None:
         with suppress(LeaseLost):
             await self._report_until_withdrawn()
-        scope.reschedule(asyncio.get_running_loop().time())
+        scope.interrupt(PreviewStopped(self.command_id))
 
     async def _report_until_withdrawn(self) -> None:
         # A compensation reads while its saga is aborting, and must not be stopped for that.

@@ -6,7 +6,9 @@ import sys
 from asyncio.subprocess import PIPE
 from contextlib import suppress
 
-from _remit.timeouts import timeout
+import pytest
+
+from _remit.timeouts import Interruptible, timeout
 from execution.core.outcomes import CannotTell
 from execution.engine.performer import Performer
 from server._children import subprocesses
@@ -64,3 +66,41 @@ async def test_a_deadline_holds_after_an_adapters_task_group_has_failed():
     await asyncio.wait({saga := asyncio.create_task(run_saga())})
     assert not saga.cancelled()
     assert saga.result() == CannotTell(code="check_deadline")
+
+
+@pytest.mark.parametrize(
+    ("outer_s", "inner_s", "expected"), [(60, 0.01, "inner"), (0.01, 60, "outer"), (0, 0, "outer")]
+)
+async def test_nested_limits_raise_from_the_outermost_one_that_expired(outer_s, inner_s, expected):
+    expired = []
+    try:
+        async with timeout(outer_s):
+            with suppress(TimeoutError):
+                async with timeout(inner_s):
+                    await asyncio.Event().wait()
+            expired.append("inner")
+    except TimeoutError:
+        expired.append("outer")
+    assert expired == [expected]
+    assert asyncio.current_task().cancelling() == 0
+
+
+async def test_a_block_raises_its_first_cause_and_ignores_later_ones():
+    async def interrupted_twice():
+        async with block:
+            block.loop.call_soon(block.interrupt, KeyError())
+            block.loop.call_soon(block.interrupt, ValueError())
+            await asyncio.Event().wait()
+
+    block = Interruptible()
+    with pytest.raises(KeyError):
+        await interrupted_twice()
+    assert asyncio.current_task().cancelling() == 0
+
+
+async def test_a_block_that_has_ended_no_longer_stops_its_task():
+    async with timeout(0) as block:
+        pass
+    block.interrupt(KeyError())
+    await asyncio.sleep(0.01)
+    assert asyncio.current_task().cancelling() == 0
