@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -25,7 +25,18 @@ from execution.store.errors import CommandNotFound, Stale
 from execution.store.opening import open_store
 from server.machine import UlidGenerator
 from tests.benchmarks.engine import INTENT, Clock, Numbers, new_worker, proposal, proposer
-from tests.execution.store.building import NOW, accept, command, fenced, noted, opened, outcomes, stored, together
+from tests.execution.store.building import (
+    NOW,
+    accept,
+    command,
+    draft_of,
+    fenced,
+    noted,
+    opened,
+    outcomes,
+    stored,
+    together,
+)
 from tests.testbeds.delay_proxy import delay_proxy
 from tests.testbeds.postgres_cluster import private_postgres
 
@@ -257,3 +268,24 @@ async def test_simultaneous_proposals_share_their_round_trips(counted):
     accepted = await asyncio.gather(*map(propose, range(1, 31)))
     assert len({each.command_id for each in accepted}) == 30
     assert proxy.round_trips - before <= 6
+
+
+async def test_admission_discourages_sorting_only_for_the_queries_that_it_reads_ahead(store):
+    seen = []
+    asking = replace(INTENT, admit=lambda conn, *_: seen.append(conn.exec_driver_sql("SHOW enable_sort").scalar()))
+    await intake(store, asking).propose(proposal(1), proposer(1))
+    assert seen == ["on"]
+
+
+@pytest.mark.parametrize("outdated", [None, 0, 1, 2])
+async def test_rows_that_change_different_columns_are_written_together_or_not_at_all(store, outdated):
+    saga = await accept(store, "cmd_1", steps=2)
+    draft = draft_of(saga)
+    draft.set("cmd_1", lease_until_ms=NOW)
+    draft.set("cmd_1.1", attempt_count=1, error_code="deadline")
+    draft.set("cmd_1.2", attempt_count=2, look_count=3)
+    unit = draft.unit()
+    guards = tuple((row, version + (row.position == outdated)) for row, version in unit.cas)
+    with nullcontext() if outdated is None else pytest.raises(Stale):
+        await store.commit(replace(unit, cas=guards))
+    assert await stored(store, "cmd_1") == (draft.committed() if outdated is None else saga)

@@ -42,7 +42,7 @@ from execution.store._drivers.pool import pool_of
 from execution.store._sql import locking
 from execution.store._sql.deferred import DeferredWrites, assertion, deferring_writes
 from execution.store._sql.driver_errors import IDLE_TIMEOUT, LOCK_TIMEOUT, can_retry, commit_error, sqlstate
-from execution.store._sql.statements import fetch_and_commit, send_together
+from execution.store._sql.statements import control_later, fetch_and_commit, send_together
 from execution.store.connection import Statement
 from execution.store.errors import Stale, UnknownCommit
 
@@ -177,15 +177,20 @@ class PostgresqlWriter:
         driver: Any = conn.connection.dbapi_connection
         driver.by_key = bool(wave)
         with ExceptionCapture() as caught:
-            for_claims = grant_queries(conn, wave)
-            results = _lock_and_prefetch(conn, jobs, [*units.wave_queries(conn, wave), *for_claims], prefetching=jobs)
-            for query in for_claims:
-                self._grants.remember(results[query])
+            results = self._prefetch_for_wave(conn, jobs) if wave else _prefetch_for_admissions(conn, jobs)
             with answering_from_prefetch(conn, results.get):
                 writes = collect_writes(conn, _unfailed_jobs(jobs))
         if caught.error is not None:
             raise _as_retryable_error(conn, caught.error)
         self._commit(conn, jobs, writes.compile(conn, _lock_counters(_unfailed_jobs(jobs))))
+
+    def _prefetch_for_wave(self, conn: Connection, jobs: Sequence[StoreJob]) -> Results:
+        wave = _commit_units_of_jobs(jobs)
+        for_claims = grant_queries(conn, wave)
+        results = _lock_and_prefetch(conn, jobs, [*units.wave_queries(conn, wave), *for_claims])
+        for query in for_claims:
+            self._grants.remember(results[query])
+        return results
 
     def _commit(self, conn: Connection, jobs: Sequence[StoreJob], writes: Sequence[Statement]) -> None:
         """Send the writes and the COMMIT. Raise only if it is certain that nothing was committed."""
@@ -270,6 +275,16 @@ def _lock_and_prefetch(
         fail_jobs([job for job in jobs if not isinstance(job.work, history.UnguardedWork)], refusal)
     unit_jobs = [job for job in jobs if isinstance(job.work, CommitUnit)]
     fail_jobs(list(compress(unit_jobs, has_lost)), Stale("the command was changed by another process"))
+    return results
+
+
+def _prefetch_for_admissions(conn: Connection, jobs: Sequence[StoreJob]) -> Results:
+    """These queries ask for the order of the index that they need, so discouraging a sort selects that index.
+
+    Until `commands` is first analyzed, the planner could otherwise read all of a tenant's roots for each proposal.
+    """
+    results = _lock_and_prefetch(conn, jobs, [("SET LOCAL enable_sort TO off", ())], prefetching=jobs)
+    control_later(conn, "SET LOCAL enable_sort TO DEFAULT")
     return results
 
 

@@ -40,6 +40,16 @@ from execution.store.errors import DuplicateRow, FenceRefusalReason, FenceRefuse
 
 WHOLE: Final = frozenset[str]()
 """The empty column set, meaning that any column may have changed."""
+_LEASE_RENEWAL: Final = frozenset({"version", "lease_owner", "lease_until_ms", "next_check_at_ms"})
+_STEP_PROGRESS: Final = frozenset(
+    {"version", "state", "chain_seq", "chain_head", "next_check_at_ms", "next_retry_at_ms"}
+    | {"lease_epoch", "claim_count", "started_at_ms"}  # when it is claimed
+    | {"attempt_count", "last_attempt_at_ms"}  # at its fence
+    | {"receipt", "external_resource_id", "external_version", "result_reference"}  # after its response
+    | {"completed_at_ms", "verified_at_ms", "error_class", "error_code"}  # when it ends
+)
+_COMMON_CHANGES: Final = (_LEASE_RENEWAL, _STEP_PROGRESS)
+"""The column sets that PostgreSQL updates besides WHOLE. They are few, because each combination needs its own plan."""
 FREEZING: Final = ("freeze:",)
 """Scopes that an operator's single-step authorization cannot override."""
 HOLDING: Final = (*FREEZING, "revoked:key:", "revoked:tenant:")
@@ -360,16 +370,26 @@ def _people_of_new_roots(units: Sequence[CommitUnit]) -> Iterator[rows.Values]:
 def _guarded_updates(
     conn: Connection, sql: CompiledStatements, units: Sequence[CommitUnit]
 ) -> Iterator[tuple[str, Sequence[rows.Values]]]:
-    """Yield one statement per set of changed columns. PostgreSQL rewrites the whole row anyway, so it gets one."""
-    by_columns = conn.dialect.name == "sqlite"
-    groups: dict[frozenset[str], list[tuple[Command, int]]] = {}
+    """Yield one statement per set of columns to write."""
+    is_postgresql = conn.dialect.name == "postgresql"
+    # The sets have a fixed order, so that the same sets always make the same statement.
+    groups: dict[frozenset[str], list[tuple[Command, int]]] = {columns: [] for columns in _COMMON_CHANGES}
     for unit in units:
         for index, row_and_version in enumerate(unit.cas):
-            changed = WHOLE
-            if unit.changed and by_columns:
-                changed = unit.changed[index]
-            groups.setdefault(changed, []).append(row_and_version)
-    for changed, members in groups.items():
-        update = sql.guarded_update(changed)
+            changed = unit.changed[index] if unit.changed else WHOLE
+            columns = _widen(changed) if is_postgresql else changed
+            groups.setdefault(columns, []).append(row_and_version)
+    for columns, members in groups.items():
+        if not members:
+            continue
+        update = sql.guarded_update(columns)
         parameters = [(*update.values(row), row.command_id, expected_version) for row, expected_version in members]
         yield update.text, parameters
+
+
+def _widen(changed: frozenset[str]) -> frozenset[str]:
+    """Return the first common set that has all the changed columns, or else WHOLE."""
+    for columns in _COMMON_CHANGES:
+        if changed and changed <= columns:
+            return columns
+    return WHOLE

@@ -238,7 +238,7 @@ class _RowsDumper(Dumper):
         # Every written row passes here, and pydantic's encoder is several times faster than the standard one.
         with suppress(PydanticSerializationError):
             data = to_json(obj.values)
-            if b"\\u0000" not in data and "\ufdd0".encode() not in data:
+            if b"\\u0000" not in data and (data.isascii() or "\ufdd0".encode() not in data):
                 return data
         rows = [[escape_nul(value) if isinstance(value, str) else value for value in row] for row in obj.values]
         return json.dumps(rows, ensure_ascii=False).encode()
