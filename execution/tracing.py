@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final
 
 from opentelemetry.context import Context
 from opentelemetry.trace import (
     Link,
+    Span,
     SpanContext,
     SpanKind,
     Status,
@@ -52,8 +53,7 @@ def trace_id(kept: str | None) -> str | None:
     return None if kept is None else kept[3:35]
 
 
-@contextmanager
-def work_span(what: str, root: Command, row: Command) -> Iterator[None]:
+def work_span(what: str, root: Command, row: Command) -> AbstractContextManager[None]:
     """A span of work on one row of a saga, linked to the call that proposed it."""
     attributes = {
         "remit.command_id": root.command_id,
@@ -69,8 +69,12 @@ def work_span(what: str, root: Command, row: Command) -> Iterator[None]:
         links=_span_links(root.trace_id),
     )
     if not span.is_recording():  # no SDK, so no context to attach, or to detach from abandoned work
-        yield
-        return
+        return nullcontext()
+    return _as_current(span)
+
+
+@contextmanager
+def _as_current(span: Span) -> Iterator[None]:
     with use_span(span, end_on_exit=True, record_exception=False, set_status_on_exception=False):
         try:
             yield

@@ -217,7 +217,10 @@ class UnitOfWork:
 
     def end_outage(self, command_id: str) -> None:
         """Record that the step no longer waits for its system. A later outage gets a new retry window."""
-        if self.row(command_id).outage_since_ms is not None:
+        # `row` would copy the row to apply its pending changes, which rarely concern this column.
+        is_pending = "not_before_ms" in self._changes.get(command_id, ())
+        row = self.row(command_id) if is_pending else self._rows[command_id]
+        if row.outage_since_ms is not None:
             self.set(command_id, not_before_ms=None)
 
     def phase(self, phase: Phase) -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Final
 
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
@@ -66,6 +67,9 @@ class Turn:
         return () if self.order is WriteOrder.PARALLEL else (turns.line_lock(root),)
 
 
+_UNORDERED: Final = Turn()
+
+
 async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     """Read whether it is the saga's turn to write. Single commands that are not ordered need no query."""
     link = link_of(saga.root)
@@ -73,7 +77,7 @@ async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
         return Turn(line=turns.Line(ahead=(link.group_id,)))
     order = env.catalog.write_order(saga.root)
     if order is WriteOrder.PARALLEL:
-        return Turn()
+        return _UNORDERED
     return await env.store.hot(PrefetchingWork(partial(_read_turn, saga, order)))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from capabilities._access_limits import NO_LIMITS
 from execution.core._calls.attachments import opened_receipt
 from execution.core._calls.check_fields import FACTS_FIELD
 from execution.core._plans.groups import is_group, link_of
@@ -34,6 +35,8 @@ async def command_limit_problem(env: WorkerContext, root: Command, checks: Itera
     if is_group(root) or (link is not None and link.rollback):
         return None
     of_person, of_token = await env.limits_of(root), parse_params(root.params).get(TABLES_PARAMETER, {})
+    if of_person == NO_LIMITS and not of_token:
+        return None
     now_s, receipts = env.clock.now_ms() // 1000, list(checks)
     problems = (limit_problem(system, of_token, of_person, receipts, now_s) for system in sorted(systems_of(root)))
     return next(filter(None, problems), None)

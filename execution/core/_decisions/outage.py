@@ -92,6 +92,8 @@ def attempts_lost_to_outage(saga: SagaState, row: Command, repeat: ResendPolicy)
             return True
         return not row.receipt and not (repeat is ResendPolicy.NEVER and attempt.code in _APPLICATION_CRASH)
 
+    if not any(attempt.code for attempt in saga.attempts):
+        return 0
     ruled_ms = max((r.closed_at_ms or 0 for r in saga.reviews if r.command_id == row.command_id), default=0)
     made = since_last_batch(saga.attempts_of(row.command_id))
     return sum(a.fenced_at_ms >= ruled_ms and is_outage(a.code) and is_excused(a) for a in made)
