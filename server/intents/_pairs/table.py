@@ -28,8 +28,8 @@ class PairTable(DeclarationTable):
     arguments: Values = Field(default_factory=dict)
     """That tool's arguments, as templates on `args`."""
     action: Literal["update", "delete", "parent", "count"]
-    """The write sets fields of the object (`update`), removes it (`delete`) or only concerns it (`parent`). With
-    `count`, the read says how many objects match.
+    """The write sets fields or changes a part of the object (`update`), removes it (`delete`) or only concerns it
+    (`parent`). With `count`, the read says how many objects match.
     """
     noun: str = Field("object", pattern=r"^[A-Za-z][A-Za-z ]{0,39}$")
     """What the object is called."""
@@ -39,6 +39,8 @@ class PairTable(DeclarationTable):
     """You have checked that the read returns exact values, so a failed plan may put them back by itself."""
     item: str | None = None
     """An expression on the response for the object, the bare value or the count. By default, Remit looks for it."""
+    find: Values = Field(default_factory=dict)
+    """If the read returns a list, the fields that identify the object in it, as templates on `args`."""
     absent: str | None = None
     """A condition on the response that means that the object does not exist."""
     error: str | None = None
@@ -51,6 +53,14 @@ class PairTable(DeclarationTable):
     """Arguments that are not stored, and fields that change by themselves."""
     converted: list[str] = Field(default_factory=list)
     """Arguments that the read returns in another format. A call that sets one has no undo."""
+    loses: dict[str, str] = Field(default_factory=dict)
+    """For arguments that replace more than the read shows, what that is. Such a call has a warning and no undo."""
+    guard: dict[str, str] = Field(default_factory=dict)
+    """Further values to show and guard, by their labels. Each is an expression on the object."""
+    condition: dict[str, str] = Field(default_factory=dict)
+    """For arguments that make the write conditional, an expression on the object. If the call omits the argument, Remit
+    sends the value that the page showed.
+    """
     undo: list[UndoTable] = Field(default_factory=list)
     """Calls to make instead of repeating the write with the earlier values. `before` is the object, or null."""
 
@@ -100,10 +110,15 @@ def _parse_pair(key: str, table: Any, declaration: Declaration) -> PairTable:
     validator.check_expressions(key, pair, ("when",), arguments)
     validator.check_expressions(key, pair, ("item", "absent", "error"), {**arguments, **RESPONSE, "content": None})
     validator.check_expressions(key, pair, ("title",), {**arguments, "item": None})
-    for name, source in pair.fields.items():
-        is_known = name.partition(".")[0] in declaration.arguments
-        require(is_known, f"{key}.fields.{name}", "is not an argument", suggest_spelling(name, declaration.arguments))
-        validator.check_references(f"{key}.fields.{name}", f"item | {source}", {"item": None}, template=False)
+    validator.check_templates(f"{key}.find", pair.find, arguments)
+    for table_name in ("fields", "condition", "loses"):
+        for name in getattr(pair, table_name):
+            is_known = name.partition(".")[0] in declaration.arguments
+            fix = suggest_spelling(name, declaration.arguments)
+            require(is_known, f"{key}.{table_name}.{name}", "is not an argument", fix)
+    for table_name in ("fields", "condition", "guard"):
+        for name, source in getattr(pair, table_name).items():
+            validator.check_references(f"{key}.{table_name}.{name}", f"item | {source}", {"item": None}, template=False)
     names = {**arguments, "before": None}
     for number, entry in enumerate(pair.undo, 1):
         validator.check_undo(f"{key}.undo.{number}", entry, names, names)
