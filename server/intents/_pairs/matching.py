@@ -39,6 +39,8 @@ class Match:
 
 def match_fields(call: PairedCall, item: Any) -> Match:
     """Match the arguments of an update with an object, a list or a bare value."""
+    if call.pair.part:
+        return Match(unread={(name,): value for name, value in call.given.items() if call.is_stored((name,))})
     matcher = _Matcher(call, item)
     matcher.visit_members((), call.given)
     report = read_report(call, item)

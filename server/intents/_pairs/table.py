@@ -39,6 +39,10 @@ class PairTable(DeclarationTable):
     """You have checked that the read returns exact values, so a failed plan may put them back by itself."""
     item: str | None = None
     """An expression on the response for the object, the bare value or the count. By default, Remit looks for it."""
+    part: bool = False
+    """The update changes a part of the object, or acts on it. Its arguments are not matched with fields, and the whole
+    object is shown and guarded.
+    """
     find: Values = Field(default_factory=dict)
     """If the read returns a list, the fields that identify the object in it, as templates on `args`."""
     absent: str | None = None
