@@ -21,6 +21,7 @@ RELEASES = {
     "3df89e54": (*PACKAGES, "remit", "_remit"),
     "01bb27b3": (*PACKAGES, "remit", "_remit"),
     "5bc3106b": (*PACKAGES, "remit", "_remit"),
+    "0da69a13": (*PACKAGES, "remit", "_remit"),
 }
 
 

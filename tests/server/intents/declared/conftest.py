@@ -28,7 +28,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(data)
 
-    do_GET = do_POST = do_PUT = do_DELETE = do_CONNECT = respond
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = do_CONNECT = respond
 
     def log_message(self, *args):
         pass
