@@ -5,7 +5,6 @@ import os
 import uuid
 from collections.abc import Iterator
 from contextlib import nullcontext
-from datetime import date
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -15,7 +14,7 @@ from tests.execution.store.postgres import drop_database, fresh_database, missin
 from tests.stage import caches, starter
 from tests.support import loop_clock, ports, result_schemas, sampling
 from tests.support.availability import unavailable
-from tests.support.case_sample import commit_date, omitted_tests
+from tests.support.case_sample import current_turn, omitted_tests, turn_of_date
 from tests.support.early_failures import EarlyFailures
 from tests.support.file_times import FileTimes
 from tests.support.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
@@ -72,8 +71,9 @@ def pytest_addoption(parser):
     parser.addoption(
         "--sample", action="store_true", help="run only some cases of the matrices in tests/support/suites.py"
     )
+    parser.addoption("--sample-turn", type=int, metavar="N", help="choose this sample, instead of the commit's")
     parser.addoption(
-        "--sample-date", type=date.fromisoformat, help="choose the sample of this date, instead of the commit's"
+        "--sample-date", dest="sample_turn", type=turn_of_date, metavar="DATE", help="choose the sample by a date"
     )
     parser.addoption("--file-times", type=int, metavar="N", help="show the N slowest test files")
 
@@ -83,13 +83,13 @@ def pytest_configure(config):
         config.pluginmanager.register(FileTimes(files_max))
     if os.environ.get("CI") and "PYTEST_XDIST_WORKER" not in os.environ:
         config.pluginmanager.register(EarlyFailures(config))
-    if config.option.sample and not config.option.sample_date:
-        config.option.sample_date = commit_date(config.rootpath)
+    if config.option.sample and config.option.sample_turn is None:
+        config.option.sample_turn = current_turn(config.rootpath)
 
 
 def pytest_terminal_summary(terminalreporter, config):
     if config.option.sample and not sampling.IS_FULL:
-        terminalreporter.write_line(f"To repeat this sample, pass --sample --sample-date={config.option.sample_date}")
+        terminalreporter.write_line(f"To repeat this sample, pass --sample --sample-turn={config.option.sample_turn}")
 
 
 def pytest_generate_tests(metafunc):
@@ -123,7 +123,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if is_slow(item):
             item.add_marker(pytest.mark.slow)
     if config.getoption("--sample") and not sampling.IS_FULL:
-        omitted = omitted_tests((item.nodeid for item in items), config.option.sample_date)
+        omitted = omitted_tests((item.nodeid for item in items), config.option.sample_turn)
         config.hook.pytest_deselected(items=[item for item in items if item.nodeid in omitted])
         items[:] = [item for item in items if item.nodeid not in omitted]
 

@@ -1,14 +1,12 @@
 """The lists in `tests/support/suites.py` name tests that exist, so that a rename cannot silently drop a run."""
 
-from datetime import date, timedelta
-
 import pytest
 
 from tests.repo.tree import ROOT, text
 from tests.support import suites
-from tests.support.case_sample import CYCLE_DAYS, kept_cases, omitted_tests
+from tests.support.case_sample import CYCLE_TURNS, current_turn, git, kept_cases, omitted_tests, turn_of_date
 
-DAYS = [date(2030, 1, 29) + timedelta(days) for days in range(CYCLE_DAYS)]
+TURNS = range(2_000, 2_000 + CYCLE_TURNS)
 
 
 def exists(entry):
@@ -22,34 +20,76 @@ def test_every_entry_matches_a_test():
     assert [entry for entry in entries if not exists(entry)] == []
 
 
-def test_each_day_runs_a_part_of_every_function_and_a_cycle_runs_all_cases():
+def test_each_turn_runs_a_part_of_every_function_and_a_cycle_runs_all_cases():
     for entry in (*suites.HALF_OF_THE_CASES, *suites.THIRD_OF_THE_CASES):
         for products in (["pg"], ["pg", "mysql", "mariadb"]):
             for count in range(2, 8):
                 tests = [f"{entry}[{product}-{number}]" for number in range(count) for product in products]
-                omitted = [omitted_tests(tests, day) for day in DAYS]
-                assert all(0 < len(of_day) < len(tests) for of_day in omitted)
+                omitted = [omitted_tests(tests, turn) for turn in TURNS]
+                assert all(0 < len(of_turn) < len(tests) for of_turn in omitted)
                 assert set.intersection(*omitted) == set()
-        assert omitted_tests([entry, f"{entry}_other[only]"], DAYS[0]) == set()
+        assert omitted_tests([entry, f"{entry}_other[only]"], TURNS[0]) == set()
 
 
 def test_a_case_without_a_name_takes_its_turn():
     function = f"{suites.HALF_OF_THE_CASES[0]}::test_it"
     tests = [function, f"{function}[postgresql]"]
-    assert sorted(list(omitted_tests(tests, day)) for day in DAYS[:2]) == [[test] for test in tests]
+    assert sorted(list(omitted_tests(tests, turn)) for turn in TURNS[:2]) == [[test] for test in tests]
 
 
 @pytest.mark.parametrize("pattern", ["tests/compat/test_released_*.py", "tests/**/test_kill*.py"])
-def test_released_homes_and_kills_run_every_day(pattern):
+def test_released_homes_and_kills_run_in_every_turn(pattern):
     tests = [f"{file.relative_to(ROOT)}::test_it[{number}]" for file in ROOT.glob(pattern) for number in range(8)]
     assert tests
-    assert not any(omitted_tests(tests, day) for day in DAYS)
+    assert not any(omitted_tests(tests, turn) for turn in TURNS)
 
 
 def test_the_sample_runs_each_case_on_mysql_or_mariadb():
     others = {"pg-a", "lite-a", "mysql-alone", "mysql://db", "mariadb://db"}
     cases = {"mysql-a", "mysql-b", "mariadb-a", "mariadb-b", *others}
-    kept = kept_cases("tests/adapters/database/test_unlisted.py::test_it", cases, DAYS[0])
+    kept = kept_cases("tests/adapters/database/test_unlisted.py::test_it", cases, TURNS[0])
     assert others <= kept
     assert sorted(case[-1] for case in kept - others) == ["a", "b"]
-    assert kept_cases("tests/e2e/test_unlisted.py::test_it", cases, DAYS[0]) == cases
+    assert kept_cases("tests/e2e/test_unlisted.py::test_it", cases, TURNS[0]) == cases
+
+
+def commit(repository, *paths):
+    for path in paths:
+        file = repository / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        with file.open("a") as opened:
+            opened.write("# changed\n")
+    git(repository, "add", ".")
+    git(repository, "-c", "user.name=Test", "-c", "user.email=test@example.org", "commit", "-m", "Change")
+
+
+def test_only_a_commit_of_code_or_tests_is_a_new_turn(tmp_path):
+    git(tmp_path, "init")
+    turns = []
+    for paths in (
+        ["server/app.py"],
+        ["docs/index.md", "README.md", "CHANGELOG.md", "tests/README.md"],
+        ["tests/test_app.py", "docs/index.md"],
+        ["server/demo/article.md"],
+    ):
+        commit(tmp_path, *paths)
+        turns.append(current_turn(tmp_path))
+    assert turns == [1, 1, 2, 3]
+
+
+def test_without_the_history_the_turn_follows_the_code(tmp_path):
+    git(tmp_path, "init", "origin")
+    origin = tmp_path / "origin"
+    turns = []
+    for number, path in enumerate(("server/app.py", "docs/index.md", "server/app.py")):
+        commit(origin, path)
+        git(tmp_path, "clone", "--depth=1", origin.as_uri(), f"clone-{number}")
+        turns.append(current_turn(tmp_path / f"clone-{number}"))
+    assert turns[0] == turns[1] != turns[2]
+
+    (tmp_path / "clone-2/.git").rename(tmp_path / ".git")  # the tree is now inside another repository
+    assert current_turn(tmp_path / "clone-2") == turns[2]
+
+
+def test_a_date_chooses_a_turn():
+    assert turn_of_date("2027-02-01") == turn_of_date("2027-01-31") + 1

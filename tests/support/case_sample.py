@@ -1,7 +1,7 @@
 """Chooses the cases that `pytest --sample` leaves out. Every test function keeps at least one.
 
-The choice depends only on a function's name, its cases and a date, so it is the same in every process. The cases take
-turns from day to day, and any `CYCLE_DAYS` days in a row run them all.
+The choice depends only on a function's name, its cases and the turn, so it is the same in every process. Each commit
+that changes code or tests is the next turn, and any `CYCLE_TURNS` turns in a row run all cases.
 """
 
 import hashlib
@@ -10,39 +10,65 @@ import subprocess
 from collections import defaultdict
 from datetime import date
 
+from tests.repo.tree import PRODUCT as PACKAGES
 from tests.support.suites import HALF_OF_THE_CASES, MYSQL_OR_MARIADB, THIRD_OF_THE_CASES
 
 PRODUCT = re.compile(r"(?<![^-])(mysql|mariadb)(?![^-])")
 """A whole parameter in a case's ID."""
-CYCLE_DAYS = 6
+CYCLE_TURNS = 6
 """A third of the cases, on one of two products."""
+WITHOUT_DOCS = (".", ":(exclude)docs", ":(exclude)CHANGELOG.md", ":(exclude,glob)**/README.md")
 
 
-def commit_date(repository):
-    """Unlike today's date, it gives one commit the same sample in every run."""
-    printed = subprocess.check_output(["git", "log", "-1", "--format=%cs"], cwd=repository, text=True)
-    return date.fromisoformat(printed.strip())
+def current_turn(root):
+    """Return the number of commits that changed code or tests, so that a commit of docs alone repeats the sample."""
+    if not has_whole_history(root):
+        return digest_of_code(root)
+    return int(git(root, "rev-list", "--count", "--full-history", "--no-merges", "HEAD", "--", *WITHOUT_DOCS))
 
 
-def omitted_tests(node_ids, day):
-    """Return those of the tests that the sample of that day leaves out."""
+def has_whole_history(root):
+    if not (root / ".git").exists():  # git would count the commits of a repository further up
+        return False
+    try:
+        return git(root, "rev-parse", "--is-shallow-repository", "HEAD").startswith("false")
+    except (OSError, subprocess.CalledProcessError):
+        return False
+
+
+def digest_of_code(root):
+    """Stands in for a count that would never change. It also moves with the code alone, but in no order."""
+    files = sorted(file for folder in (*PACKAGES, "tests") for file in (root / folder).rglob("*.py"))
+    return stable_hash("".join(file.read_text() for file in files))
+
+
+def git(root, *arguments):
+    return subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=True).stdout
+
+
+def turn_of_date(text):
+    return date.fromisoformat(text).toordinal()
+
+
+def omitted_tests(node_ids, turn):
+    """Return those of the tests that the sample of that turn leaves out."""
     cases_of = defaultdict(dict)
     for node_id in node_ids:
         function, _, case = node_id.partition("[")  # a journal in SQLite is the case without a name
         cases_of[function][case.removesuffix("]")] = node_id
     omitted = set()
     for function, cases in cases_of.items():
-        kept = kept_cases(function, cases, day)
+        kept = kept_cases(function, cases, turn)
         omitted.update(node_id for case, node_id in cases.items() if case not in kept)
     return omitted
 
 
-def kept_cases(function, cases, day):
+def kept_cases(function, cases, turn):
     # The hash shuffles them. Every second case of a matrix in its own order could have the same database.
     groups = sorted(equivalent_cases(function, cases), key=lambda group: stable_hash(function + group[0]))
     parts = min(parts_of(function), len(groups))
-    cycle, part = divmod(day.toordinal() + stable_hash(function), parts)
-    return {group[turn % len(group)] for turn, group in enumerate(groups[part::parts], start=cycle)}
+    cycle, part = divmod(turn + stable_hash(function), parts)
+    return {group[index % len(group)] for index, group in enumerate(groups[part::parts], start=cycle)}
 
 
 def parts_of(function):
