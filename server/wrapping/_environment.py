@@ -11,12 +11,15 @@ from execution.api._secrets.names import assigns_secret_name, mentions_secret
 from server.authoring.workspace import usage_error
 from server.wrapping._source import literal_template, required_variable
 from server.wrapping._suggestions import split_words
+from server.wrapping._url_secrets import has_path_token, is_plain_url
 
 _PLAIN_NAME: Final = re.compile(
     r"LC_\w+|(ALLOW|DISABLE|ENABLE|MAX|MIN)_\w+|(\w+_)?(TZ|TIMEZONE|TIME_ZONE|LANG|LANGUAGE|LOCALE|ENCODING|ENV"
     r"|ENVIRONMENT|STAGE|MODE|DEBUG|VERBOSE|LEVEL|REGION|PROFILE|PORT|HOST|TIMEOUT|VERSION|FORMAT|TRANSPORT|ENABLED"
     r"|DISABLED|READONLY|READ_ONLY|HEADLESS|DISPLAY|TOOLSETS|HOME|PATH|PYTHONPATH|DIR|DIRECTORY|FOLDER|FILE|ROOT)"
 )
+_NAMES_AN_ACCOUNT: Final = re.compile(r"(\w+_)?(USER|USERNAME|USER_NAME|LOGIN|EMAIL)")
+_EMAIL_ADDRESS: Final = re.compile(r"[\w.+-]+@[\w-]+(\.[\w-]+)+")
 _NAMES_A_FILE: Final = re.compile(r"(/|~/|\.\.?/).*\.\w{2,5}")
 _HOLDS_SECRET: Final = re.compile(r"://[^/\s]*@|(?i:^bearer )")
 _JSON_MEMBER: Final = re.compile(r'"([\w.-]+)\\*"\s*:\s*\\*"([^"]+)"')
@@ -29,7 +32,7 @@ def sort_variables(given: Sequence[str], secret_values: Collection[str] = ()) ->
         if not equals or not (name.isidentifier() and name.isascii()):
             value = required_variable(name)
         is_plain = not looks_secret(name, value) if equals else is_plain_setting(name, value)
-        is_plain = is_plain and not any(each in value for each in secret_values)
+        is_plain = is_plain and not has_path_token(value) and not any(each in value for each in secret_values)
         (plain if is_plain else secret)[name] = value
     if any("\n" in value for value in secret.values()):
         fix = "Save the value in a file, and give the server its path."
@@ -64,7 +67,16 @@ def looks_secret(name: str, value: str) -> bool:
 def is_plain_setting(name: str, value: str) -> bool:
     """Whether a variable is certainly no secret, such as TZ. An unknown one is treated as a secret."""
     is_known = _PLAIN_NAME.fullmatch(_upper_snake_case(name)) or value.lower() in ("", "0", "1", "true", "false")
-    return bool(is_known) and not looks_secret(name, value)
+    return bool(is_known or _is_address(name, value)) and not looks_secret(name, value)
+
+
+def _is_address(name: str, value: str) -> bool:
+    """A server's results are full of its own URL and its account's email address, so these must stay readable."""
+    words = _upper_snake_case(name)
+    if _NAMES_AN_ACCOUNT.fullmatch(words) and _EMAIL_ADDRESS.fullmatch(value):
+        return True
+    # Whoever knows the URL of a webhook can use it, however readable it is.
+    return is_plain_url(value) and "HOOK" not in f"{words} {value.upper()}"
 
 
 def _upper_snake_case(name: str) -> str:

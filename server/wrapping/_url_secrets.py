@@ -1,4 +1,4 @@
-"""Saves a token in the path of a server's URL as a secret. Some hosted servers and APIs have no other credential."""
+"""Finds a token in a URL, and saves it as a secret. Some hosted servers and APIs have no other credential."""
 
 from __future__ import annotations
 
@@ -14,6 +14,9 @@ _PLAIN_URL: Final = "${settings.url}"
 _KEY_PREFIX: Final = "path_token"
 _RANDOM: Final = re.compile(r"(?=.*\d)(?=.*[A-Za-z])[\w.:~=%+-]{16,}")
 _READABLE_PART: Final = re.compile(r"[A-Za-z][a-z]*\d{0,4}|\d{1,8}")
+_URL: Final = re.compile(r"[a-z][a-z\d+.-]*://(?P<host>[^/?#]*)(?P<path>[^?#]*)(?P<rest>.*)", re.IGNORECASE)
+_HOST_AND_PORT: Final = re.compile(r"([\w.-]+|\[[\da-fA-F:]+\])(:\d+)?")
+_WORD: Final = re.compile(r"[A-Za-z]?[a-z]{0,14}\d{0,2}|\d{1,4}")
 _LOGINS: Final = ("bearer", "basic", "oauth", "headers", "query")
 
 
@@ -40,6 +43,28 @@ def with_path_tokens_as_secrets(source: ToolSource, given_url: str | None, saved
         secrets={**source.secrets, **tokens},
         notes=notes,
     )
+
+
+def is_plain_url(value: str) -> bool:
+    """Whether a value is a URL with no room for a credential, such as `https://acme.atlassian.net/wiki`.
+
+    A login, a query or a part of the path that is no word may be one.
+    """
+    url = _URL.fullmatch(value)
+    if url is None or url["rest"] or not _HOST_AND_PORT.fullmatch(url["host"]):
+        return False
+    if any(map(_looks_random, url["host"].partition(":")[0].split("."))):
+        return False
+    segments = url["path"].strip("/").split("/")
+    if any(map(_introduces_token, segments[:-1])):
+        return False
+    return all(_WORD.fullmatch(word) for word in re.split(r"[-_./]", url["path"])) and not has_path_token(value)
+
+
+def has_path_token(value: str) -> bool:
+    """Whether a value is a URL whose path has a random part, as that of a webhook does."""
+    url = _URL.fullmatch(value)
+    return url is not None and any(map(_looks_random, url["path"].split("/")))
 
 
 def _split_url(url: str, *, has_login: bool) -> tuple[str, str, dict[str, str]]:

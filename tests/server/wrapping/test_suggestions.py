@@ -150,6 +150,39 @@ def test_a_value_that_holds_a_login_is_a_secret_under_any_name(monkeypatch):
     assert (list(secret), plain) == (["DB_HOST", "URL"], {"KEY_FILE": "/etc/key.pem", "A": "b=c"})
 
 
+@pytest.mark.parametrize(
+    ("name", "value", "is_plain"),
+    [
+        ("JIRA_URL", "https://acme.atlassian.net", True),
+        ("CONFLUENCE_URL", "https://acme.atlassian.net/wiki/", True),
+        ("BACKEND", "http://127.0.0.1:8080/rest/api/v2", True),
+        ("REDIS_URL", "redis://cache.internal:6379/0", True),
+        ("JIRA_USERNAME", "ann@example.com", True),
+        ("JIRA_USERNAME", "k3J9xQ2mZ8pL4vN7", False),
+        ("JIRA_PASSWORD", "ann@example.com", False),
+        ("JIRA_URL", "https://ann:hunter22@jira.example.com", False),
+        ("JIRA_URL", "https://hunter22@jira.example.com", False),
+        ("JIRA_URL", "https://ann:12/pass@jira.example.com", False),
+        ("FEED_URL", "https://example.com/feed?k=hunter", False),
+        ("FEED_URL", "https://example.com/feed#hunter", False),
+        ("FEED_URL", "https://example.com/token/hunter", False),
+        ("FEED_URL", "https://example.com/s/xKfQzLmPwRtY", False),
+        ("PING_URL", "https://example.com/5b1c7e0a-93d4-4f6b-8a21-c07e5d9f3b64", False),
+        ("RPC_URL", "https://k3j9xq2mz8pl4vn7c5.example.com", False),
+        ("DATABASE_URL", "sqlserver://db;pw=hunter", False),
+        ("ALERT_WEBHOOK", "https://example.com/deploy", False),
+        ("SECRET_URL", "https://example.com/deploy", False),
+    ],
+)
+def test_an_address_is_a_secret_only_if_it_may_hold_a_credential(monkeypatch, name, value, is_plain):
+    monkeypatch.setenv(name, value)
+    assert sort_variables([name]) == (({name: value}, {}) if is_plain else ({}, {name: value}))
+
+
+def test_a_typed_url_with_a_token_in_its_path_is_a_secret():
+    assert list(sort_variables(["NOTIFY=https://example.com/in/k3J9xQ2mZ8pL4vN7c5"])[1]) == ["NOTIFY"]
+
+
 def test_instructions_are_saved_for_review_and_a_change_waits_for_the_operator(desk, tmp_path, monkeypatch):
     upstream = Upstream(tmp_path / "server", tool("save"))
 
