@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from execution.core.events import canonical
 from server.authoring.workspace import usage_error
+from server.intents.declared._schema_changes import in_reviewed_order
 from server.intents.declared.history import text_digest
 from server.intents.declared.schema import suggest_spelling
 from server.wrapping._source import SourceTool
@@ -68,7 +71,8 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
         seen = table["upstream"] if isinstance(table.get("upstream"), dict) else {}
         upstream_name = str(seen.get("name") or table.get("tool") or name)
         choice = found[name] = ToolChoice(name=name, mode=table["mode"], upstream_name=upstream_name)
-        if (tool := listed.get(upstream_name)) and seen and (now := tool_fingerprint(tool)) != seen:
+        tool = listed.get(upstream_name)
+        if tool and seen and (now := tool_fingerprint(tool)) != seen and not _is_only_reordered(tool, table):
             changed = ", ".join(part for part in PARTS if seen.get(part) != now[part])
             choice.suggested = max(choice.mode, suggest(tool).mode, key=("read", "ask", "off").index)
             choice.tool, choice.mode, choice.note = tool, "off", f"changed on the server: {changed}"
@@ -87,6 +91,22 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
             each_time=suggestion.each_time,
         )
     return list(found.values())
+
+
+def _is_only_reordered(tool: SourceTool, table: Mapping[str, Any]) -> bool:
+    """Whether an MCP tool has the fingerprint in its table, once its schema is put in the table's order."""
+    if "schema" not in tool.call:
+        return False
+    from mcp_types import Tool
+
+    from adapters.upstream.mcp_client import schema_digest
+
+    with suppress(KeyError, TypeError, ValueError, RecursionError):  # the table of a tool that is off is not validated
+        schema = in_reviewed_order(json.loads(table["input_schema"]), tool.input_schema)
+        digest = schema_digest(Tool(name=tool.name, input_schema=schema, output_schema=tool.output_schema))
+        reordered = replace(tool, input_schema=schema, call={**tool.call, "schema": digest})
+        return bool(tool_fingerprint(reordered) == table["upstream"])
+    return False
 
 
 def apply_patterns(found: Sequence[ToolChoice], patterns: Mapping[str, Sequence[str]]) -> None:

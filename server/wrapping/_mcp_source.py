@@ -297,5 +297,6 @@ def _source_tool(tool: Tool) -> SourceTool:
         input_schema=tool.input_schema,
         call={"tool": tool.name, "schema": schema_digest(tool), **({"read_only_hint": True} if read_only else {})},
         read_only=read_only,
+        output_schema=tool.output_schema,
         unsupported="runs only as an MCP task" if needs_tasks else "",
     )

@@ -50,6 +50,8 @@ class SourceTool:
     input_schema: Mapping[str, Any]
     call: Mapping[str, Any]
     read_only: bool = False
+    output_schema: dict[str, Any] | None = None
+    """That of an MCP tool, which the digest in `call` covers."""
     unsupported: str = ""
     """Why Remit cannot call it, if so."""
     inverse: GuessedInverse | None = None

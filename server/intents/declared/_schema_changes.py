@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
+from execution.core.events import canonical
 from server.intents.declared._json_schema import JsonSchema
 from server.intents.declared._schema_fields import schema_fields
 
 _NO_DEFAULT: Final = object()
+_UNORDERED_KEYWORDS: Final = ("required", "enum", "type", "anyOf", "oneOf", "allOf")
+_NAME: Final = re.compile(r"[^\W\d][\w.:/-]*")
 
 
 def fits_both_schemas(reviewed: Mapping[str, Any], arguments: Any, current: Mapping[str, Any]) -> bool:
@@ -61,9 +65,39 @@ def keeps_results(reviewed: Mapping[str, Any] | None, current: Mapping[str, Any]
     )
 
 
+def in_reviewed_order(reviewed: Any, current: Any, keyword: str = "") -> Any:
+    """Return the current schema, with the reviewed order wherever only the order differs.
+
+    A server that builds part of a schema from a set orders it differently at each start: the default
+    `"status,summary"` becomes `"summary,status"`.
+    """
+    if isinstance(reviewed, Mapping) and isinstance(current, Mapping):
+        return {name: in_reviewed_order(reviewed.get(name), member, name) for name, member in current.items()}
+    if keyword == "default":
+        names = _set_of_names(current)
+        return reviewed if names and names == _set_of_names(reviewed) else current
+    if not (isinstance(reviewed, list) and isinstance(current, list) and len(reviewed) == len(current)):
+        return current
+    if keyword in _UNORDERED_KEYWORDS and sorted(map(canonical, reviewed)) == sorted(map(canonical, current)):
+        return reviewed
+    return list(map(in_reviewed_order, reviewed, current))
+
+
+def _set_of_names(default: Any) -> tuple[type, set[str]] | None:
+    """Return None unless a list, or a text with commas, could be a set. In `[640, 480]`, the position has a meaning."""
+    members = default
+    if isinstance(default, str):
+        members = [part.strip() for part in default.split(",")]
+    if not isinstance(members, list) or not all(isinstance(each, str) and _NAME.fullmatch(each) for each in members):
+        return None
+    if len(set(members)) < len(members):
+        return None
+    return type(default), set(members)
+
+
 def _keeps_meaning(reviewed: Mapping[str, Any], current: Mapping[str, Any]) -> bool:
     before = dict(_defaults(reviewed))
-    now = dict(_defaults(current))
+    now = dict(_defaults(in_reviewed_order(reviewed, current)))
     is_kept = all(path in now and now[path] == default for path, default in before.items())
     return is_kept and not any(now[path] is True for path in now.keys() - before.keys())
 

@@ -123,3 +123,41 @@ def test_an_output_may_only_gain_fields(reviewed, current, is_kept):
 )
 def test_a_call_is_judged_by_the_arguments_that_it_passes(current, names, is_kept):
     assert keeps_arguments(record(a=TEXT, b=TEXT) | {"required": ["a"]}, current, names) == is_kept
+
+
+@pytest.mark.parametrize(
+    ("reviewed", "current", "is_kept"),
+    [
+        ("status,summary,labels", "labels,status,summary", True),
+        (["status", "summary"], ["summary", "status"], True),
+        ("status,summary", "status,summary,labels", False),
+        ("status,summary", ["summary", "status"], False),
+        ("640,480", "480,640", False),
+        ([640, 480], [480, 640], False),
+        (["a", "b", "a"], ["a", "a", "b"], False),
+        ("keep it, delete the rest", "delete the rest, keep it", False),
+    ],
+)
+def test_a_default_may_list_its_names_in_another_order(reviewed, current, is_kept):
+    assert keeps_arguments(record(a={"default": reviewed}), record(a={"default": current}), None) == is_kept
+
+
+async def test_a_schema_in_another_order_stops_no_call_and_needs_no_review(desk, flags):
+    def offer(*names):
+        with flags.update() as tools:
+            for tool in tools.values():
+                options = {"show": {"default": ",".join(names)}, "sort": {"enum": list(names)}}
+                tool["inputSchema"]["properties"] |= options
+
+    offer("name", "value")
+    await wrap(desk, flags, is_pinned=True)
+    file = desk.home / "intents/flags.toml"
+    reviewed = file.read_text()
+    offer("value", "name")
+    async with serving(desk) as agent:
+        assert (await set_flag(agent, "a"))["state"] == "SUCCESS"
+    assert await changed_tools(desk) == ()
+    await desk.wrapped("flags")
+    assert file.read_text() == reviewed
+    offer("value", "owner")
+    assert set((await desk.wrapped("flags")).values()) == {"off"}
