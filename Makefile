@@ -36,7 +36,7 @@ FULL = TEST_FULL=1 $(BIN)/python -m pytest -n $(JOBS) -o faulthandler_timeout=14
 CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-distance test-postgresql test-upgrades test-windows check docs bench soak chaos services lock audit sbom wheel clean
+.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-distance test-postgresql test-upgrades test-jobs test-windows check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 17
@@ -77,6 +77,9 @@ test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the databas
 test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a running Remit (needs `make services`)
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py
 
+test-jobs: $(VENV)/.dev ## run everyday jobs on five systems from PyPI and npm (needs Taskwarrior, Node.js and Python 3.12)
+	$(BIN)/python -m pytest -s -o faulthandler_timeout=3600 $(TESTS) tests/soak/other_systems/survey.py
+
 test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python under Wine (root, needs `make services`)
 	UV=$(BIN)/uv tests/testbeds/windows_install.sh build/windows
 	$(BIN)/python -m pytest tests/soak/windows.py
@@ -101,6 +104,7 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash, fuzz and systemd
 	$(BIN)/python -m tests.matrix
 	$(BIN)/python -m tests.soak.systemd
 	$(MAKE) test-upgrades
+	$(MAKE) test-jobs
 	$(MAKE) test-windows
 	$(MAKE) test-full
 

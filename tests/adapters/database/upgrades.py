@@ -9,10 +9,11 @@ import subprocess
 import sys
 from contextlib import asynccontextmanager
 
-from tests.adapters.database.applications import JupyterHub, Wagtail, run
+from tests.adapters.database.applications import JupyterHub, Wagtail
 from tests.adapters.database.beds import OWNER_PASSWORD
 from tests.adapters.database.laptop import Laptop, call, reach
 from tests.adapters.database.wrapping import change, target
+from tests.support.pypi import run
 from tests.testbeds.mysql_server import HOST
 from tests.testbeds.postgres_cluster import program
 

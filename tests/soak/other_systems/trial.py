@@ -1,0 +1,104 @@
+"""Adds checks of the page's truth to the everyday jobs, and records what Remit showed and said."""
+
+import json
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.server.console.visitor import text
+from tests.server.wrapping.profiled import approved
+from tests.support.wrapping.jobs.checks import Job, Trial, _contents
+
+_HEADINGS = r'<h1.*?</h1>|<h3><span class="number">.*?</h3>'
+_REMOVED = r'<span class="del">.*?</span>'
+_RISKS = r'<section id="risks".*?</section>'
+
+
+@dataclass(frozen=True, kw_only=True)
+class CheckedJob(Job):
+    """`replaced` may be anywhere on the page, because a write to a part has no diff. The arguments must not have it.
+
+    kept: a text that the job leaves in the system, although its read may suggest that it is removed.
+    option: an argument that makes the job change another object than its read shows.
+    meanwhile: what the system does by itself while the proposal waits. It must not stop the job.
+    """
+
+    kept: str = ""
+    option: str = ""
+    meanwhile: Callable = lambda target: None
+
+
+@dataclass(kw_only=True)
+class RecordedTrial(Trial):
+    """The check "ran" fails if a job that nobody disturbed did not succeed."""
+
+    record: Path
+
+    def __post_init__(self):
+        send = self.agent.send
+
+        async def recorded_send(name, given):
+            status = await send(name, given)
+            if status.get("next_action") != "wait":
+                self._write(f"{name} {json.dumps(given)}", json.dumps(status))
+            return status
+
+        self.agent.send = recorded_send
+
+    def _write(self, heading, body):
+        with self.record.open("a") as file:
+            file.write(f"--- {heading}\n{body}\n")
+
+    async def run(self, job):
+        self._write("JOB", job.name)
+        findings = await super().run(job)
+        await self._check_undisturbed(job, findings)
+        self._write("FINDINGS", findings)
+        return findings
+
+    async def _page(self, status):
+        page = await self.operator.proposal(status)
+        self._write("PAGE", text(page))
+        return page
+
+    async def _check_page_and_guard(self, job, findings):
+        target = job.create()
+        status = await self.propose(*job.calls(target))
+        page = await self._page(status)
+        is_shown = job.named in _contents(_HEADINGS, page) and job.replaced in text(page)
+        findings.check("shown", is_shown, _contents(_HEADINGS, page))
+
+        before = job.state(target)
+        job.edit(target)
+        edited = job.state(target)
+        assert edited != before, f"the colleague's edit of {job.name} changed nothing"
+
+        ended = await approved(self.agent, status)
+        stored = job.state(target)
+        self._write("STORE", f"{before}\nedited: {edited}\nafterwards: {stored}")
+        has_survived = stored == edited
+        findings.check("guarded", has_survived, ended["say_to_user"])
+        if has_survived == (ended["state"] == "SUCCESS"):
+            findings.untrue.append(f"the status contradicts the store: {ended['say_to_user']}")
+        if is_shown and not has_survived and ended.get("verified"):
+            findings.untrue.append(f"an edit was lost: {ended['say_to_user']}")
+
+    async def _check_undisturbed(self, job, findings):
+        target = job.create()
+        status = await self.propose(*job.calls(target))
+        page = await self._page(status)
+        job.meanwhile(target)
+        ended = await approved(self.agent, status)
+        stored = job.state(target)
+        self._write("STORE", stored)
+
+        has_succeeded = ended["state"] == "SUCCESS"
+        findings.check("ran", has_succeeded, ended["say_to_user"])
+        if ended["done"] and has_succeeded != bool(job.is_done(stored)):
+            findings.untrue.append(f"the status contradicts the store: {ended['say_to_user']}")
+        if job.kept and job.kept in _contents(_REMOVED, page):
+            if ended.get("verified"):
+                findings.untrue.append(f"the page removed {job.kept!r}, which stayed: {ended['say_to_user']}")
+            if job.option and not re.search(job.option, _contents(_RISKS, page)):
+                findings.untrue.append(f"the page shows another object, and no risk names {job.option}")
