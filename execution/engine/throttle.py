@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.bus.fair_queue import FairQueue
+from execution.core._calls.readings import WRITE_NOT_SHOWN
 from execution.core._decisions.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
 from execution.core.outcomes import (
     IN_PROGRESS,
@@ -41,8 +42,10 @@ FULL_MAX_S: Final = 60.0
 """The longest delay for a command that finds the queue full."""
 _NEVER_LEFT: Final = frozenset({"send_budget", "no_connection"})
 """Local failures, which say nothing about the system."""
-_ANSWERED: Final = frozenset({"not_authorised", "not_permitted", "table_missing", "table_differs"})
-"""Read errors that show the system to be up."""
+_ANSWERED: Final = frozenset(
+    {"not_authorised", "not_permitted", "table_missing", "table_differs", "lookup_partial_match", WRITE_NOT_SHOWN}
+)
+"""Read errors and inconclusive lookups that show the system to be up."""
 _ONE_REQUEST: Final = frozenset({"recipient_deferred", "raced", "not_yet_visible", "altered_on_the_way", "http_500"})
 """Failures that one command can cause again and again on a healthy system."""
 _ABOUT_THE_REQUEST: Final = re.compile(

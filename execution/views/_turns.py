@@ -8,7 +8,7 @@ from execution.catalog import Catalog
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.order import WriteOrder, held_after
 from execution.core.command import SagaState
-from execution.core.states import Blocker
+from execution.core.states import IN_DOUBT, Blocker
 from execution.proposal import CommandView
 from execution.store._commands import turns
 from execution.store._commands.registry import load_saga
@@ -19,6 +19,10 @@ _OPERATOR_ENDS = {
     Blocker.HELD: "is paused",
     Blocker.AWAITING_AUTHORIZATION: "needs an administrator's authorization",
 }
+_UNSETTLED = (
+    "The earlier call {} was sent, and its outcome is not known yet. "
+    "This call runs once Remit has found that out or has opened a review."
+)
 
 
 def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
@@ -32,10 +36,13 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
     ahead = turns.read_line(conn, saga.root, order, in_batches=runs_in_batches(saga)).ahead
     if not ahead:
         return view
-    first = load_saga(conn, ahead[0]).root
+    earlier_saga = load_saga(conn, ahead[0])
+    first = earlier_saga.root
     waiting = replace(view.waiting_for, what=f"the earlier call {first.command_id}")
     blocker = next((blocker for blocker in _OPERATOR_ENDS if blocker in first.blocked_by), None)
     if blocker is None:
+        if any(row.state in IN_DOUBT and not row.is_pending for row in earlier_saga.members):
+            view = view.with_notes(_UNSETTLED.format(first.command_id))
         return replace(view, waiting_for=waiting)
     view = view.with_notes(f"The call {first.command_id} {_OPERATOR_ENDS[blocker]}.")
     return replace(

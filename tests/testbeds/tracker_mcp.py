@@ -28,7 +28,7 @@ def shown(state, number):
     milestone = issue["milestone_id"]
     members = sum(each["milestone_id"] == milestone for each in state["issues"].values())
     return {
-        "id": 900 + int(number),
+        "id": issue.get("id", 900 + int(number)),
         "number": int(number),
         "title": issue["title"],
         "state": issue["state"],
