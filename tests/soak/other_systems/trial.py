@@ -59,7 +59,7 @@ class RecordedTrial(Trial):
 
     async def _page(self, status):
         page = await self.operator.proposal(status)
-        self._write("PAGE", text(page))
+        self._write("PAGE", text(page).partition("All signed fields")[0])
         return page
 
     async def _check_page_and_guard(self, job, findings):
