@@ -18,7 +18,7 @@ from execution.admin import orphans as unclaimed
 from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._decisions.apply import void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
-from execution.core._decisions.stale_approvals import OUTDATED, is_untouched
+from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
 from execution.core._plans.groups import link_of
 from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core.command import Approval, DueSaga, Review, SagaState
@@ -161,8 +161,13 @@ class Operations:
         saga = await self._commit_change(command_id, operator, journal_approve, beside)
         return saga.approvals[-1]
 
-    async def discard_preview(self, command_id: str, *, approval_id: str, operator: str, beside: Beside) -> None:
-        """Void a pending request with any signatures that it has. A worker previews the call and asks again."""
+    async def discard_preview(
+        self, command_id: str, *, approval_id: str, operator: str, beside: Beside, waive: bool = False
+    ) -> None:
+        """Void a pending request with any signatures that it has. A worker previews the call and asks again.
+
+        With `waive`, the new preview of a whole object does not guard the fields that have changed.
+        """
 
         def journal_discard(saga: SagaState, draft: UnitOfWork) -> None:
             approval = _decidable_approval(saga)
@@ -172,7 +177,7 @@ class Operations:
                 raise OperationRefused("approval_expired")
             if not is_untouched(saga):
                 raise OperationRefused("too_late", describe_progress(saga))
-            void_approvals(draft, OUTDATED, by=operator)
+            void_approvals(draft, WAIVED if waive else OUTDATED, by=operator)
             draft.unblock(Blocker.AWAITING_APPROVAL)
 
         await self._commit_change(command_id, operator, journal_discard, beside)

@@ -21,6 +21,8 @@ from execution.text._changed_lines import change_digest
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 
 DIFF_CHARS_MAX: Final = 65_536
+UNPREDICTED_HEADER: Final = "--- current, before the call"
+_SEE_ARGUMENTS: Final = "… This is the present value. The arguments say what the call changes in it."
 
 
 class _Comparison(Result):
@@ -110,6 +112,13 @@ def describe_write(
     if warning := _warning(secrets, reading, is_saved=is_saved):
         data[WARNING_FIELD] = warning
     return data
+
+
+def describe_object(ctx: Context[Any, Any], value: object) -> dict[str, str]:
+    """Return a diff without changes, which shows the object as it is. It is for a write that cannot be predicted."""
+    _, _, *lines = f"{_diff(secrets_of(ctx.settings), value, None, '')}\n\n".split("\n")
+    unchanged = [f" {line[1:]}" if line.startswith("-") else line for line in lines[1:] if line]
+    return {DIFF_FIELD: "\n".join([UNPREDICTED_HEADER, "+++ proposed", *unchanged, _SEE_ARGUMENTS])}
 
 
 def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: object, *, is_edit: bool = False) -> None:

@@ -62,7 +62,7 @@ class _ReadBackRequest(WrappedRequest):
         outcome = await wait(deadline_s)
         if isinstance(outcome, Lost) and outcome.pending:
             return replace(outcome, pending=partial(self._response, outcome.pending))
-        if isinstance(outcome, Landed) and outcome.receipt.resource_id != TOOL_ERROR:
+        if isinstance(outcome, Landed):
             with suppress(Unprepared, TimeoutError):
                 async with asyncio.timeout_at(min(ends_s, loop.time() + READ_BACK_S)):
                     return Landed(receipt=await self._read_back(outcome.receipt))
@@ -98,18 +98,27 @@ class WatchedBinding(BoundIntent):
         before = stored = None
         self._seen.discard(context.command_id)
         if ctx.step == context.params["steps"][0] and not context.unproven:  # a lost write may have changed the object
-            before = await self.watch.read(ctx)
-            try:
-                await require_approved_state(self.watch, before, ctx, ports)
-            except Unprepared as error:
-                if error.code != self.watch.guard or not await self._has_changed_by_itself(ports, context):
-                    raise
+            before = await self.read_approved_state(ctx, ports, context)
             stored = protected_readings(self.intent, before, ctx, ports)
         inner = await super()._prepare_request(operation, ctx, context, ports)
         request = _ReadBackRequest(inner, partial(self._read_back, ctx, context.command_id, before))
         if stored is not None:
             request.before = to_document(stored)
         return request
+
+    async def read_approved_state(self, ctx: AnyContext, ports: Ports, context: StepContext) -> Readings:
+        """Read the objects just before the write. Raises Unprepared unless they are as their approver saw them."""
+        before = await self.watch.read(ctx)
+        try:
+            await require_approved_state(self.watch, before, ctx, ports)
+        except Unprepared as error:
+            if error.code != self.watch.guard or not await self._has_changed_by_itself(ports, context):
+                raise
+        return before
+
+    async def settle_tool_error(self, ctx: AnyContext, before: Readings, receipt: Receipt) -> Receipt:
+        """Return the receipt of a write whose tool returned an error. A subclass may find that it took effect."""
+        return receipt
 
     async def _has_changed_by_itself(self, ports: Ports, context: StepContext) -> bool:
         """Whether only counters or times differ from the approval. A reading may lack the values, so the check runs."""
@@ -119,17 +128,19 @@ class WatchedBinding(BoundIntent):
         return isinstance(found, Receipt) and found.data.get(STEADY_FIELD) == signed
 
     async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:
+        if receipt.resource_id == TOOL_ERROR:
+            return receipt if before is None else await self.settle_tool_error(ctx, before, receipt)
         ctx = _with_result(ctx, receipt)
         after = await self.watch.read(ctx)
         if before is not None and ctx.step == self.intent.all_steps[-1].name:
-            receipt = self._with_differences(ctx, receipt, before, after)
+            receipt = self.with_differences(ctx, receipt, before, after)
         if before is not None and self.watch.recovers and self.watch.shows_write(ctx, before, after):
             if len(self._seen) >= _SEEN_MAX:
                 self._seen.clear()
             self._seen.add(step_id)
         return with_readings(receipt, after)
 
-    def _with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+    def with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
         """Record that nothing changed, or that something else was stored than what was approved."""
         data = {**receipt.data, **self.watch.differences(ctx, before, after)}
         if is_same_state(before, after) and not any(each.missing for each in after.values()):

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+from execution.core._calls.waivers import waiving
 from execution.core._decisions.apply import gate_of, record_message, record_receipt, void_approvals
-from execution.core._decisions.stale_approvals import STALE, has_stale_approval, is_untouched, needs_new_preview
+from execution.core._decisions.stale_approvals import STALE, WAIVED, has_stale_approval, is_untouched, needs_new_preview
 from execution.core._plans.groups import is_group
 from execution.core.command import receipt_json
 from execution.core.definition import CheckFinding, CheckGate
@@ -75,7 +76,11 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     context = leased.context(row.command_id)
     # With its earlier result, a connector would keep to the rows and the time of the first preview.
     others = {name: receipt for name, receipt in context.receipts.items() if name != gate.name}
-    result = await run_preview(leased, step_id, leased.env.performer.check(gate, replace(context, receipts=others)))
+    outdated = context.receipts.get(gate.name)
+    is_waived = leased.saga.approvals[-1].reason == WAIVED
+    with waiving(outdated.data if outdated and is_waived else None):
+        checking = leased.env.performer.check(gate, replace(context, receipts=others))
+        result = await run_preview(leased, step_id, checking)
     if isinstance(result, CannotTell):
         return await retry_approval_request(leased, step_id, result)
     if isinstance(result, Receipt):

@@ -10,11 +10,14 @@ from execution.core._calls.attachments import full_receipt
 from execution.core._calls.check_fields import WARNING_FIELD
 from execution.core._calls.existing import steps_found_existing, was_already_there
 from execution.core._calls.read_back import (
+    ALSO_LOST,
     DIFFERS,
+    LOST,
     NOT_STORED,
     NOTICE,
     PARTIAL,
     READ_BACK,
+    REMARK,
     SHOWN_OTHERWISE,
     STORED,
     UNFINISHED,
@@ -69,12 +72,14 @@ def with_notices(view: CommandView, saga: SagaState) -> CommandView:
 
 def notices_of(saga: SagaState) -> list[str]:
     """Return what the steps have said about their outcome."""
-    return [notice for data in _step_fields(saga) for notice in _notices(data)]
+    return [notice for data in step_fields(saga) for notice in _notices(data)]
 
 
 def _notices(data: Mapping[str, Any]) -> Iterator[str]:
     if NOTICE in data:
         yield str(data[NOTICE])
+    if REMARK in data:
+        yield str(data[REMARK])
     if PARTIAL in data and UNFINISHED in data:
         yield str(data[UNFINISHED])
 
@@ -84,6 +89,9 @@ def _describe(found: Mapping[str, Any]) -> StatusMessage:
         outcome = "ran, but the system did not store everything as it was approved"
     elif found[READ_BACK] == SHOWN_OTHERWISE:
         outcome = "ran, but the server's read does not show everything as it was approved"
+    elif found[READ_BACK] == ALSO_LOST:
+        outcome = "ran, but the object also lost values that the page did not show"
+        return StatusMessage(outcome, (f"Its result has their earlier values under `{LOST}`.",))
     elif _differs(found):
         outcome = "ran, but when Remit read the object back, nothing had changed and the new values were missing"
     else:
@@ -105,13 +113,14 @@ def changed_nothing(saga: SagaState) -> bool:
 
 
 def _differs(found: Mapping[str, Any]) -> bool:
-    return found[READ_BACK] == DIFFERS or STORED in found or NOT_STORED in found
+    return found[READ_BACK] in (DIFFERS, ALSO_LOST) or STORED in found or NOT_STORED in found
 
 
 def _read_back_fields(saga: SagaState) -> Mapping[str, Any]:
-    return next((data for data in _step_fields(saga) if READ_BACK in data), {})
+    return next((data for data in step_fields(saga) if READ_BACK in data), {})
 
 
-def _step_fields(saga: SagaState) -> Iterator[Mapping[str, Any]]:
+def step_fields(saga: SagaState) -> Iterator[Mapping[str, Any]]:
+    """Yield the data of each step's result."""
     rows = (row for row in saga.members if row.kind is CommandKind.STEP and row.compensates is None)
     return (full_receipt(saga, parse_receipt(row.receipt)).data for row in rows if row.receipt)

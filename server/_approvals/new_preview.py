@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from execution.core._calls.waivers import can_be_waived
 from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._person import responsible_person
 from execution.core._principals import PERSON
@@ -42,7 +43,13 @@ async def new_preview_obstacle(at: Installation, shown: RequestScreen) -> str | 
     return shown.unauthorized
 
 
-async def preview_again(at: Installation, shown: RequestScreen, operator: str) -> bool:
+def can_unguard_changes(shown: RequestScreen) -> bool:
+    """Whether a new preview can leave out the fields that have changed, because the call does not set them."""
+    results = shown.subject.get("facts", {}).values() if isinstance(shown, CustomApprovalScreen) else ()
+    return any(can_be_waived(result["data"]) for result in results)
+
+
+async def preview_again(at: Installation, shown: RequestScreen, operator: str, *, waive: bool = False) -> bool:
     """Have a worker make a new preview, and return whether that now awaits approval. Raises CommandFailed."""
     command_id = shown.saga.root.command_id
     if operator not in approvers_for(at.config.settings, shown.saga.root):
@@ -51,6 +58,9 @@ async def preview_again(at: Installation, shown: RequestScreen, operator: str) -
     if obstacle := await new_preview_obstacle(at, shown):
         fix = "If it is no longer wanted, reject it."
         raise CommandFailed("not_previewed", f"It was not previewed again. {obstacle}", fix)
+    if waive and not can_unguard_changes(shown):
+        message = "Only a single call that guards a whole object can leave changed fields unguarded."
+        raise CommandFailed("not_previewed", message, f"Run `remit approve {command_id} --preview-again`.")
     async with explain_refusals():
         await at.operations().discard_preview(
             command_id,
@@ -58,6 +68,7 @@ async def preview_again(at: Installation, shown: RequestScreen, operator: str) -
             operator=PERSON + operator,
             # The last comparison was with the old preview, and would mark the new one as outdated.
             beside=lambda conn: forget_recheck(conn, command_id),
+            waive=waive,
         )
     for _ in range(int(_WAIT_S / _POLL_S)):
         await asyncio.sleep(_POLL_S)

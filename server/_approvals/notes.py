@@ -11,7 +11,7 @@ from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
-from execution.core._decisions.stale_approvals import OUTDATED, STALE, is_untouched
+from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
 from execution.core._person import responsible_person
 from execution.core._plans.projection import ADVISORY_FIELD
 from execution.core._principals import PERSON
@@ -36,6 +36,7 @@ _ASKED_AGAIN: Final = {
     "APPROVAL_MISSING": "That approval was no longer in force when the change was due.",
     STALE: "That approval expired before the change could run, so Remit asks again.",
     OUTDATED: "That approval was for an earlier preview, so it no longer counts.",
+    WAIVED: "That approval was for an earlier preview, so it no longer counts.",
     "withdrawn": "That approval was withdrawn.",
     "policy": "The configuration has changed since then.",
 }

@@ -34,7 +34,7 @@ from server._access.signing import recent_acts_json
 from server._approvals import approvals
 from server._approvals.diff import GONE, edited_fields, read_text
 from server._approvals.live_article import live_article
-from server._approvals.new_preview import new_preview_obstacle
+from server._approvals.new_preview import can_unguard_changes, new_preview_obstacle
 from server._approvals.notes import approval_notes
 from server._approvals.recheck import is_outdated, recheck_diff
 from server._approvals.revisions import RevisionComparison, compare_with_rejected
@@ -193,6 +193,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         "shown": shown,
         "view": view,
         "outdated": outdated,
+        "can_unguard": outdated and can_unguard_changes(shown),
         "preview_obstacle": await new_preview_obstacle(visit.at, shown) if outdated else None,
         "failed": await _failed_decisions(visit),
         "stops": await restrictions_blocking(visit.at, shown.saga),

@@ -29,13 +29,14 @@ from execution.core._calls.check_fields import (
     FACTS_FIELD,
     FORMER_DIFF_FIELD,
     FORMER_STATE_FIELD,
+    GUARD_FIELD,
     KEPT_FIELD,
     MEMO_FIELD,
     PARTS_FIELD,
     STARTUP_FIELD,
     WARNING_FIELD,
 )
-from execution.core._calls.read_back import NEW_KEYS, NOT_STORED, STORED
+from execution.core._calls.read_back import LOST, NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF
@@ -73,6 +74,8 @@ _CONTENT_FIELDS: Final = (
     WARNING_FIELD,
     PARTS_FIELD,
     KEPT_FIELD,
+    GUARD_FIELD,
+    LOST,
     STORED,
     NOT_STORED,
     NEW_KEYS,

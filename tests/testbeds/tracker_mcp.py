@@ -38,6 +38,8 @@ def shown(state, number):
         "commentsList": [{"id": at, "body": text} for at, text in enumerate(issue["comments"], 1)],
         "created": f"{time.time_ns() % 10**9} seconds ago",
         "viewCount": time.time_ns(),
+        **issue.get("other", {}),
+        **({"load": time.time_ns()} if state.get("has_load") else {}),
     }
 
 
@@ -46,6 +48,9 @@ def call(tracker, name, arguments):
     number = str(arguments.pop("issue_number"))
     if number not in state["issues"]:
         return "Error: issue not found"
+    if name == "get_issue" and state.get("failing_reads"):
+        tracker.set(failing_reads=state["failing_reads"] - 1)
+        return "Error: 502 Bad Gateway"
     if name == "get_issue":
         return state.get("read_result") or json.dumps({"success": True, "issue": shown(state, number)})
     if state.get("exit") == "before":
@@ -61,7 +66,7 @@ def call(tracker, name, arguments):
     tracker.store(state)
     if state.get("exit") == "after":
         sys.exit()
-    return "Done"
+    return state.get("write_result", "Done")
 
 
 def result(tracker, method, params):

@@ -6,22 +6,28 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 READ_BACK: Final = "remit_read_back"
-"""UNCHANGED, DIFFERS or SHOWN_OTHERWISE. A write that was stored as approved has no such field."""
+"""UNCHANGED, DIFFERS, SHOWN_OTHERWISE or ALSO_LOST. A write that was stored as approved has no such field."""
 UNCHANGED: Final = "unchanged"
 DIFFERS: Final = "differs"
 SHOWN_OTHERWISE: Final = "shown_otherwise"
 """A read that may be wrong, or may alter what it returns, shows other values. STORED has them."""
+ALSO_LOST: Final = "also_lost"
+"""The approved values were stored, but the object lost others."""
+LOST: Final = "remit_lost"
+"""The earlier values of the fields that lost data beyond what was approved, as text."""
 STORED: Final = "remit_stored"
 """What the system has in the places that differ, as text."""
 NOT_STORED: Final = "remit_not_stored"
 """The approved values that the system does not have, as text."""
 NOTICE: Final = "remit_notice"
 """Sentences that the write's own code adds to the command's status."""
+REMARK: Final = "remit_remark"
+"""Like NOTICE, for what casts no doubt on the write."""
 PARTIAL: Final = "remit_partial"
 """Marks the result of a write that took effect without a request that must follow it."""
 UNFINISHED: Final = "unfinished"
 """In such a result, a sentence that says what is missing."""
-_FIELDS: Final = (READ_BACK, STORED, NOT_STORED)
+_FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST)
 
 
 def without_read_back(data: Mapping[str, Any]) -> dict[str, Any]:

@@ -16,7 +16,9 @@ STALE: Final = "stale"
 """The reason with which such an approval is voided."""
 OUTDATED: Final = "outdated"
 """The reason with which an approver has a waiting request replaced, because its objects have changed."""
-_OUTDATES_PREVIEW: Final = (STALE, OUTDATED, "policy", "run_time_missed")
+WAIVED: Final = "waived"
+"""The same, if the new preview need not guard the fields that have changed."""
+_OUTDATES_PREVIEW: Final = (STALE, OUTDATED, WAIVED, "policy", "run_time_missed")
 
 
 def has_stale_approval(saga: SagaState, now_ms: int) -> bool:

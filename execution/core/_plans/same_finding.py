@@ -16,6 +16,7 @@ from execution.core._calls.check_fields import (
     FOLLOWS_FIELD,
     FORMER_DIFF_FIELD,
     FORMER_STATE_FIELD,
+    GUARD_FIELD,
     KEPT_FIELD,
     NAMED_FIELD,
     OUTLOOK_FIELD,
@@ -44,6 +45,8 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
         return True
     if STEADY_FIELD in real.data:  # an earlier release signed the same result without it
         real = replace(real, data={name: value for name, value in real.data.items() if name != STEADY_FIELD})
+    if GUARD_FIELD in signed.data and not _has_kept_fields(signed.data, real.data):  # such as the object's name
+        return False
     for field in (CHANGE_FIELD, STATE_FIELD):
         if field in signed.data:
             return signed.data[field] == real.data.get(field)

@@ -52,6 +52,10 @@ _RunAtOption = Annotated[
 _PreviewAgainOption = Annotated[
     bool, typer.Option("--preview-again", help="Replace an outdated preview with a new one, and show that.")
 ]
+_UnguardOption = Annotated[
+    bool,
+    typer.Option("--unguard-changed", help="With --preview-again: do not guard the fields that have changed."),
+]
 _HashesOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -95,8 +99,12 @@ def approve(
     allow_similar: _AllowSimilarOption = False,
     run_at: _RunAtOption = None,
     preview_again: _PreviewAgainOption = False,
+    unguard_changed: _UnguardOption = False,
 ) -> None:
     """Show a proposal and approve it."""
+    if unguard_changed and not preview_again:
+        fix = "Run `remit approve COMMAND --preview-again --unguard-changed`."
+        raise CommandFailed("usage", "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
     if preview_again and (command is None or hashes):
         fix = "Run `remit approve COMMAND --preview-again`, which shows the new hash."
         raise CommandFailed("usage", "--preview-again needs one command ID, and no --hash.", fix, ExitCode.USAGE)
@@ -113,7 +121,8 @@ def approve(
         fix = "The options --access, --agent, --site and a repeated --hash require --many."
         raise CommandFailed("usage", "Specify either one command ID or --many.", fix, ExitCode.USAGE)
     if command is not None:
-        if preview_again and not with_installation(home, partial(_preview_again, command, operator_key, as_json)):
+        renew = partial(_preview_again, command, operator_key, as_json, waive=unguard_changed)
+        if preview_again and not with_installation(home, renew):
             return
         content_hash = next(iter(hashes or ()), None)
         _approve_one(
@@ -150,14 +159,16 @@ def approve(
     raise typer.Exit(with_installation(home, run_approve))
 
 
-async def _preview_again(command: str, operator_key: Path | None, as_json: bool, at: Installation) -> bool:
+async def _preview_again(
+    command: str, operator_key: Path | None, as_json: bool, at: Installation, *, waive: bool
+) -> bool:
     """Return whether the new preview is ready. Otherwise say what became of the command."""
     from server._approvals.approvals import load_pending_approval
     from server._approvals.new_preview import preview_again
     from server._history.lookup import find_status
 
     operator = acting_operator(at, str(operator_key) if operator_key else None, OperatorVerb.APPROVE)
-    if await preview_again(at, await load_pending_approval(at, command), operator.key.name):
+    if await preview_again(at, await load_pending_approval(at, command), operator.key.name, waive=waive):
         return True
     view = await find_status(at, command)
     if view.done:

@@ -15,6 +15,7 @@ from execution.core._calls.all_changes import unpack
 from execution.core._calls.changes import Change
 from execution.core._calls.deleted_copies import unpack_copy
 from execution.store._commands import registry
+from execution.views._read_back import step_fields
 from server._approvals import approvals
 from server._approvals.all_changes import as_csv, cut_values_note, fields_of, load_signed_results, matching
 from server._history.lookup import find_status
@@ -58,9 +59,10 @@ async def all_changes_csv(visit: OperatorRequest) -> Response:
 
 
 async def deleted_download(visit: OperatorRequest) -> Response:
-    """Serve the masked copy of the object that a call deletes."""
+    """Serve the masked copy of the object that a call deletes, or that lost values through it."""
     command_id, results = await _load_results(visit)
-    value = await asyncio.to_thread(unpack_copy, results)
+    saga = await visit.at.store.read(lambda conn: registry.load_saga(conn, command_id))
+    value = await asyncio.to_thread(unpack_copy, [*results, *step_fields(saga)])
     if value is None:
         raise CommandFailed("not_found", "Remit has no copy of anything that this call deletes, or it was erased.")
     if isinstance(value, str):

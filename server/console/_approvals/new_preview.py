@@ -14,6 +14,6 @@ async def request_new_preview(visit: OperatorRequest, form: Mapping[str, str]) -
     shown = await load_pending_approval(visit.at, visit.request.path_params["command_id"])
     command_id = shown.approval.root_id
     is_replaced = form.get("approval") != shown.approval.approval_id  # a colleague has pressed the button first
-    if is_replaced or await preview_again(visit.at, shown, visit.operator):
+    if is_replaced or await preview_again(visit.at, shown, visit.operator, waive="unguard" in form):
         return f"/approvals/{command_id}"
     return f"/commands/{command_id}"

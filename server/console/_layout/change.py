@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
+from execution.api._compare import UNPREDICTED_HEADER
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import CONTINUED
@@ -123,6 +124,8 @@ def _object_diff(found: ObjectDiff) -> Diff:
 def _signed_diff(text: str) -> Diff:
     """Only the first two lines are a header. A removed line can also start with three hyphens."""
     lines, heading = text.split("\n"), "Changes to the current value"
+    if lines[0] == UNPREDICTED_HEADER:
+        return Diff("As it is now", diff_lines(lines[2:]))
     if text.startswith("--- "):
         if lines[0] != "--- current":
             heading = "New" if "does not exist" in lines[0] else "New, or the current value is missing or unreadable"

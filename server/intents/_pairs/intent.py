@@ -15,22 +15,25 @@ from execution.api._restored_calls import has_only_placeholders, read_for_restor
 from execution.api._undo_calls import UndoBinding
 from execution.api._watch import UndoContext, WatchedIntent
 from execution.api._watched_calls import WatchedBinding, with_readings
+from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.model import Check, Compensation, Intent, Result, Step
+from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import Place
 from execution.core._calls.attachments import SEALED, opened_receipt, seal_receipt
-from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, SHOWN_OTHERWISE
+from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Ports
-from server.intents._pairs.call import paired_call
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.preview import preview_call
+from server.intents._pairs.restore import listed
 from server.intents._pairs.table import Tool
-from server.intents._pairs.watch import NOT_READABLE, PairWatch
+from server.intents._pairs.watch import NOT_READABLE, PairWatch, readings_of
+from server.intents._pairs.write import changed_since_page, prepare_write
 from server.intents.declared._call_warnings import with_warnings
 from server.intents.declared._current import CHANGED_MESSAGE
 from server.intents.declared._watch import CHANGED
@@ -39,6 +42,7 @@ _MESSAGES: Final = {
     NOT_READABLE: "Remit could not read the object again, so it cannot tell whether someone has changed it.",
     WRITE_NOT_SHOWN: "The response was lost, and reading the object does not show whether the write was made.",
 }
+_STORED_DESPITE_ERROR: Final = "The tool returned an error, but reading the object shows that the write was made."
 _NOT_SHOWN: Final = CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
 
 
@@ -51,12 +55,15 @@ def with_pairs(intent: WatchedIntent, tool: Tool, reads: Mapping[str, Tool]) -> 
         test = partial(with_warnings, tool.declaration, test)
     checks = [each for each in intent.checks if each.name != CHANGED]
     checks.append(Check(CHANGED, test, message=CHANGED_MESSAGE, until=intent.all_steps[0].name))
+    step = intent.all_steps[0]
+    assert step.prepare is not None, "every declared step prepares its request"
+    step = replace(step, prepare=partial(prepare_write, watch, step.prepare))
     if not any(pair.is_guarded for pair in tool.pairs):
-        return replace(intent, checks=checks)
+        return replace(intent, checks=checks, steps=[step])
     options = {each.name: getattr(intent, each.name) for each in fields(intent) if each.init}
     options |= {
         "checks": checks,
-        "steps": [replace(intent.all_steps[0], lookup=watch.read)],  # the binding compares the readings
+        "steps": [replace(step, lookup=watch.read)],  # the binding compares the readings
         "watch": watch,
         "inverse": inverse,
         "messages": {**intent.messages, **_MESSAGES},
@@ -68,7 +75,7 @@ async def still_shows_write(intent: Intent, ctx: AnyContext) -> bool | None:
     """Return whether the object shows a finished call. A guessed read never decides that. Raises Unprepared."""
     assert isinstance(intent, WatchedIntent) and isinstance(intent.watch, PairWatch)
     watch = intent.watch
-    call = paired_call(watch.tool, ctx.args.arguments)
+    call = watch.call_of(ctx)
     if call is None or not (call.pair.confirmed or watch.reads_own_url(call)):
         return None
     state = watch.state(ctx, await watch.read(ctx))
@@ -115,13 +122,36 @@ class _PairedBinding(WatchedBinding):
             context = replace(context, receipts={gate: context.previewed[gate], **context.receipts})
         return await super()._run_check(check, ports, context)
 
-    def _with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+    async def read_approved_state(self, ctx: AnyContext, ports: Ports, context: StepContext) -> Readings:
+        state = await self.watch.read_state(ctx, is_patient=True)
+        before = readings_of(state)
+        try:
+            await require_approved_state(self.watch, before, ctx, ports)
+        except Unprepared as error:
+            if error.code == CHANGED and state is not None and not state.call.terms.is_former:
+                raise changed_since_page(state, ctx) from None
+            raise
+        return before
+
+    async def settle_tool_error(self, ctx: AnyContext, before: Readings, receipt: Receipt) -> Receipt:
+        """A tool can fail after its write was stored, for example when its own back end answers with 504."""
+        if not before[CURRENT].digest:
+            return receipt
+        found = await self._compare_readings(ctx, before)
+        if not isinstance(found, Present):
+            return receipt
+        remark = f"{_STORED_DESPITE_ERROR} {found.receipt.data.get(REMARK, '')}".rstrip()
+        data = {**found.receipt.data, REMARK: remark}
+        return replace(found.receipt, data=data, output=receipt.output)
+
+    def with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+        """Unlike an exact read, a pair's can look as before although something that it does not show has changed."""
         found = self.watch.differences(ctx, before, after)
         now = self.watch.state(ctx, after)
-        is_unsure = NOTICE in found or found.get(READ_BACK) == SHOWN_OTHERWISE
-        if is_unsure or (now and now.unchecked):  # something that the read does not show may have changed
+        is_unsure = NOTICE in found or found.get(READ_BACK) == SHOWN_OTHERWISE or (now and now.unchecked)
+        if is_unsure:
             return replace(receipt, data={**receipt.data, **found})
-        return super()._with_differences(ctx, receipt, before, after)
+        return super().with_differences(ctx, receipt, before, after)
 
     async def _recover(self, name: str, ports: Ports, context: StepContext) -> LookupResult:
         is_restored = context.unproven and has_only_placeholders(context) and name.upper() not in context.receipts
@@ -144,7 +174,10 @@ class _PairedBinding(WatchedBinding):
         if not is_shown or self.watch.shows_write(ctx, before, before):
             return _NOT_SHOWN
         data = self.watch.differences(ctx, before, now)
-        return Present(receipt=with_readings(Receipt(resource_id=ctx.key, data=data), now), seen=not data)
+        return Present(
+            receipt=with_readings(Receipt(resource_id=ctx.key, data=data), now),
+            seen=data.keys().isdisjoint((NOTICE, READ_BACK)),
+        )
 
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
         """A write is verified only if the read shows all of its values."""
@@ -165,16 +198,32 @@ class _PairedUndoBinding(UndoBinding):
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
         """A server can ignore a value, above all an empty one. The status then says so."""
         try:
-            _, is_shown = await self._read_back((await self._load(name, ports, context))[0])
+            ctx, _, _ = await self._load(name, ports, context)
+            now, is_shown = await self._read_back(ctx)
         except Unprepared:
             return Present(receipt=receipt, seen=False)
-        if is_shown or name != context.params["steps"][-1]:
+        if name != context.params["steps"][-1]:
             return Present(receipt=receipt, seen=is_shown)
+        found = self._still_lost(ctx, now)
+        if not is_shown:
+            found[READ_BACK] = DIFFERS
+        if not found:
+            return Present(receipt=receipt)
         whole = _whole(receipt, name, context)
-        differing = replace(whole, data={**whole.data, READ_BACK: DIFFERS})
+        differing = replace(whole, data={**whole.data, **found})
         if SEALED in context.params:
             differing = seal_receipt(differing, context.params)
         return Present(receipt=differing, seen=False)
+
+    def _still_lost(self, ctx: UndoContext, now: Readings) -> dict[str, str]:
+        """Compare the rest of the object with the reading that preceded the original call."""
+        assert isinstance(self.watch, PairWatch)
+        read_back = self.watch.read_back(ctx, ctx.before, now)
+        effects = read_back.side_effects() if read_back else None
+        if effects is None or not effects.lost:
+            return {}
+        notice = f"Compared with the time before the original call, values are missing from {listed(effects.lost)}."
+        return {NOTICE: mask_secrets(notice, secrets_of(ctx.settings))}
 
 
 def _whole(receipt: Receipt, name: str, context: StepContext) -> Receipt:

@@ -140,9 +140,12 @@ class PairInverse:
         now = self.state(ctx.args, after)
         if earlier is None or now is None:
             return False
-        if index != _OWN_TOOL or now.item is None:
+        if now.item is None or earlier.item is None or earlier.is_deletion:
             return before[CURRENT].digest == after[CURRENT].digest
-        return all(earlier.guarded.get(label) == now.guarded.get(label) for label in plan_restore(earlier).restored)
+        if index != _OWN_TOOL:
+            return earlier.written_values == now.written_values
+        restored = plan_restore(earlier).restored
+        return all(earlier.written_values.get(label) == now.written_values.get(label) for label in restored)
 
     def sides(self, ctx: UndoContext, now: Readings) -> tuple[Any, Any] | None:
         """Return the two values of the undo's diff, if both are known."""

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from adapters.upstream.responses import parse_json
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
-from server.intents._pairs.call import BODY, PairedCall, is_listed
+from server.intents._pairs.call import BODY, PairedCall, is_listed, is_version
 from server.intents._pairs.reports import CONTENT_NAMES, Report, read_report
-from server.intents.declared._fields.references import is_empty, plain_name, snake_case
+from server.intents.declared._fields.references import ID_KEYS, identity_of, is_empty, plain_name, snake_case, values_at
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.values import WrittenField
 from server.intents.declared._schema_fields import FieldPath
@@ -22,19 +22,21 @@ from server.intents.declared.expressions import BadValue, evaluate
 FIELD_GROUPS: Final = ("fields", "attributes", "properties")
 """Members that only group an object's fields. A write sets those that it names, and leaves the others."""
 _DEPTH_MAX: Final = 4
+_PASSAGE_CHARS_MIN: Final = 4
+_CHOICE: Final = re.compile(r"[a-z]+(_[a-z]+)*")
 _WRAPPERS: Final = re.compile(
     r"(.*_)?(fields|attributes|properties|data|body|input|params|payload|patch|updates?|changes|values|request|args)"
     r"(_json)?"
 )
-_VERSIONS: Final = re.compile(r"sha|etag|rev|ifmatch|(lock|content|expected|resource)version")
 
 
 @dataclass
 class Match:
-    """`unread` has the values for which the object has no field."""
+    """`unread` has the values for which the object has no field. `is_part`: they only seemed to have one."""
 
     fields: list[WrittenField] = field(default_factory=list)
     unread: dict[FieldPath, Any] = field(default_factory=dict)
+    is_part: bool = False
 
 
 def match_fields(call: PairedCall, item: Any) -> Match:
@@ -49,15 +51,50 @@ def match_fields(call: PairedCall, item: Any) -> Match:
         matcher.match_report(report)
     else:
         matcher.match_bare_value()
+    if _changes_only_a_part(call, matcher.found):
+        sent = {each.path: each.given for each in matcher.found.fields}
+        return Match(unread=matcher.found.unread | sent, is_part=True)
     if matcher.found.fields:
         matcher.add_omitted()
     return matcher.found
 
 
-def is_version(name: str, value: Any) -> bool:
-    """Whether an argument is a precondition, which the server replaces with a value of its own."""
-    plain = plain_name(name)
-    return bool(_VERSIONS.fullmatch(plain)) or (plain in ("version", "revision") and not isinstance(value, str))
+def _changes_only_a_part(call: PairedCall, match: Match) -> bool:
+    """Whether another argument says where the content goes, so that it does not replace the field of its name.
+
+    Such an argument is a passage of the present text, or a required choice such as `operation = "append"`.
+    """
+    if call.terms.is_part is not None:  # the passage may be gone after the write
+        return call.terms.is_part
+    if call.terms.is_former or call.pair.fields:
+        return False
+    texts = [each.stored for each in match.fields if isinstance(each.stored, str) and _is_document(each)]
+    if not texts:
+        return False
+    for path, value in match.unread.items():
+        if not isinstance(value, str) or call.is_condition(path, value):
+            continue
+        is_choice = call.is_required(path) and (call.schema[path].choices or _CHOICE.fullmatch(value))
+        is_passage = len(value) >= _PASSAGE_CHARS_MIN and any(value in text for text in texts)
+        if is_choice or is_passage:
+            return True
+    return False
+
+
+def _is_document(written: WrittenField) -> bool:
+    return "\n" in written.stored or written.label in CONTENT_NAMES
+
+
+def _unwrapped(stored: Any, sent: Any) -> Any:
+    """Return 5 for `{"value": 5, "name": "Story points"}`, if the write sends a bare value."""
+    if not isinstance(stored, dict) or isinstance(parse_json(sent) if isinstance(sent, str) else sent, dict):
+        return stored
+    if "value" in stored and (not values_at(stored, ID_KEYS) or type(stored["value"]) is type(sent)):
+        return stored["value"]
+    members = list(stored.values())
+    if len(members) == 1 and identity_of(stored) is None and type(members[0]) is type(sent):
+        return members[0]
+    return stored
 
 
 class _Matcher:
@@ -82,7 +119,7 @@ class _Matcher:
             self.visit_members(path, inner)
         elif path[-1] == "content" and self._is_encoded_file() and not _is_encoded_text(value):
             self._add_plain_content(path, value)
-        elif not is_version(path[-1], value) and (located := self._locate(path)):
+        elif not self._call.is_condition(path, value) and (located := self._locate(path)):
             self._add(path, value, *located)
         elif can_open and isinstance(self._item, dict) and self._is_wrapper(path):
             self.visit_members(path, inner)
@@ -139,6 +176,8 @@ class _Matcher:
         is_taken = any(each.label == label for each in self.found.fields)
         if is_taken and omitted:
             return
+        if not call.terms.is_former and not omitted:
+            stored = _unwrapped(stored, value)
         written = WrittenField(
             path=path,
             label=f"{label} ({'.'.join(path)})" if is_taken else label,

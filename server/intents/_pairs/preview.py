@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.api._compare import describe_write, own_result
+from execution.api._compare import describe_object, describe_write, own_result
 from execution.api._watch import for_journal
+from execution.api._write_guard import state_field
 from execution.api.model import Result
-from execution.api.redaction import secrets_of
+from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import (
     ADVISORY_FIELD,
     DIFFERENCE_FIELD,
     FOLLOWS_FIELD,
+    GUARD_FIELD,
     KEPT_FIELD,
     STATE_FIELD,
     WARNING_FIELD,
@@ -26,15 +28,16 @@ from execution.core._calls.readings import CURRENT, Reading
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import Unprepared
 from execution.engine._rollback_promises import NOT_READ
-from execution.text._lost_text import describe_loss
 from execution.text._plurals import plural
 from execution.views.titles import TITLE_FIELD, shorten_title
-from server.intents._pairs.call import BODY, PairedCall, paired_call
+from server.intents._pairs import wording
+from server.intents._pairs.call import BODY, PairedCall
+from server.intents._pairs.guard import value_digest
 from server.intents._pairs.inverse import PairInverse
-from server.intents._pairs.planned import EarlierCalls, after_earlier_calls
+from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
+from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.responses import FAILED, NotShown
-from server.intents._pairs.restore import listed
-from server.intents._pairs.state import ObjectState
+from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PairWatch, not_readable
 from server.intents.declared._declared_changes import changes_field
 from server.intents.declared._fields.references import plain_name, title_of, values_at
@@ -45,40 +48,54 @@ from server.intents.declared.operations import DeclaredContext
 
 PAGE_READ_S: Final = 10.0
 """How long a proposal waits for its diff."""
-_PART_CHARS: Final = 16
 _KEPT_MAX: Final = 500
 _UNGUARDED: Final = "If someone changes it before the call runs, their change may be overwritten"
-_WHOLE_TEXT: Final = (
-    "Remit takes the read's whole response for the stored text. If the server adds lines of its own, such as a "
-    "heading, the diff shows them as removed, and there will be no undo."
-)
 _ONLY_NAMED: Final = f"Remit cannot show what this replaces or deletes, if anything. {_UNGUARDED}."
 
 
 async def preview_call(watch: PairWatch, inverse: PairInverse, ctx: DeclaredContext) -> Result | bool:
     """A read that fails costs only the diff, unless the approver has already been shown one."""
-    call = paired_call(watch.tool, ctx.args.arguments)
+    call = watch.call_of(ctx)
     if call is None:
         return True
     signed = ctx.results.get(ctx.step)
-    if signed is not None and STATE_FIELD not in signed.data:  # nothing was promised, so nothing can be outdated
+    if signed is None:
+        return own_result(ctx, await _first_preview(watch, inverse, call, ctx))
+    if STATE_FIELD not in signed.data:  # it has no diff that could be outdated
         return own_result(ctx, signed.data)
+    projection = active_projection()
+    is_plan_starting = projection is not None and projection.stage == "start"
+    fetch = watch.fetch_patiently if is_plan_starting else watch.fetch
     try:
-        async with asyncio.timeout(None if signed else PAGE_READ_S):
-            state, page = await watch.fetch(call, ctx)
+        state, page = await fetch(call, ctx)
     except NotShown as error:
-        projection = active_projection()
-        is_plan_starting = projection is not None and projection.stage == "start"
-        if signed and not is_plan_starting:  # a plan ends at a result that differs, but would retry an error
+        if not is_plan_starting:  # a plan ends at a result that differs, but would retry an error
             raise not_readable(error) from None
         return own_result(ctx, _unread(call, ctx, str(error)))
-    except (Unprepared, TimeoutError) as error:
-        if signed:
-            raise
-        return own_result(
-            ctx, _unread(call, ctx, FAILED if isinstance(error, Unprepared) else "the read took too long")
-        )
+    if not call.terms.is_former:
+        state = state.under(renewed_terms(state, ctx))
     return own_result(ctx, _describe(state, page, inverse, ctx))
+
+
+async def _first_preview(
+    watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext
+) -> dict[str, Any]:
+    try:
+        async with asyncio.timeout(PAGE_READ_S):
+            state, page = await watch.fetch(call, ctx)
+    except NotShown as error:
+        return _unread(call, ctx, str(error))
+    except Unprepared:
+        return _unread(call, ctx, FAILED)
+    except TimeoutError:
+        return _unread(call, ctx, "the read took too long")
+    second = None
+    if state.needs_whole_guard:
+        # Without a second reading, nothing is known to change by itself, and so everything is guarded.
+        with suppress(NotShown, Unprepared, TimeoutError):
+            async with asyncio.timeout(PAGE_READ_S):
+                second, _ = await watch.fetch(call, ctx)
+    return _describe(state.under(first_terms(state, second, ctx)), page, inverse, ctx)
 
 
 def _describe(
@@ -92,11 +109,7 @@ def _describe(
     if pair.action == "count":
         return _count(state, ctx)
     if not pair.is_guarded:
-        named = Change(kind=pair.noun, name=state.name, action=ChangeAction.UNKNOWN)
-        return _title(state) | changes_field(ctx, ChangeList((named,), notes=(_ONLY_NAMED,)))
-    if state.item is not None and not (state.is_deletion or state.match.fields):
-        problem = f"The server's read of this {pair.noun} does not show the values that the call replaces"
-        return _title(state) | _unguarded(call, ctx, problem, state.name)
+        return _title(state) | _named(state, ctx)
     return _title(state) | _guarded(state, page, inverse, ctx)
 
 
@@ -108,11 +121,11 @@ def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> dict[str, An
     return dict(changes_field(ctx, ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED))))
 
 
-def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str, name: str = "") -> dict[str, Any]:
+def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str) -> dict[str, Any]:
     """Whoever signed a rule for a confirmed pair has counted on its undo, so a warning then asks for a person."""
     text = f"{problem}. Whatever the call replaces or deletes is not shown or saved. {_UNGUARDED}"
     is_confirmed = call.pair.confirmed
-    change = Change(kind=call.pair.noun, name=name, action=ChangeAction.UNKNOWN, caution="" if is_confirmed else text)
+    change = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN, caution="" if is_confirmed else text)
     return {
         ADVISORY_FIELD: True,
         DIFFERENCE_FIELD: f"{problem}.",  # explains why a plan stops here, if its page had a diff
@@ -137,16 +150,33 @@ def _count(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
     return {TITLE_FIELD: title, **changes_field(ctx, ChangeList((change,), notes=(note,)))}
 
 
+def _named(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
+    """The object is not shown, but the call must still reach the one that the page names."""
+    named = Change(kind=state.call.pair.noun, name=state.name, action=ChangeAction.UNKNOWN)
+    notes = (*wording.declared_values(state), _ONLY_NAMED)
+    values = dict(state.guarded_with_name)
+    if follows_other_calls(state):  # one of them may rename it
+        values.pop(NAME_LABEL, None)
+    data: dict[str, Any] = {GUARD_FIELD: state.call.terms.to_document()}
+    if values:
+        data[KEPT_FIELD] = " ".join(value_digest(label, value) for label, value in sorted(values.items()))
+    return data | changes_field(ctx, ChangeList((named,), notes=notes))
+
+
 def _guarded(
     state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext
 ) -> dict[str, Any]:
-    reading = state.readings()[CURRENT]
+    readings = state.readings()
+    reading = readings[CURRENT]
     earlier = after_earlier_calls(state, ctx.place)
-    sides = state.for_diff(earlier.before), state.for_diff(state.after)
     data: dict[str, Any] = {STATE_FIELD: reading.digest, KEPT_FIELD: _field_digests(state, earlier.loose)}
-    data |= describe_write(ctx, replace(reading, value=reading.value and reading.value["item"]), sides, is_saved=True)
-    if page is not None:
-        data[WARNING_FIELD] = f"{data.get(WARNING_FIELD, '')} {page.warning}".lstrip()
+    if not state.call.terms.is_former:
+        data[GUARD_FIELD] = state.call.terms.to_document()
+        data[state_field(NAME)] = readings[NAME].digest
+    data |= _shown_values(state, earlier, reading, ctx)
+    warnings = [data.get(WARNING_FIELD), page and page.warning, *_new_warnings(state, ctx)]
+    if any(warnings):
+        data[WARNING_FIELD] = " ".join(filter(None, warnings))
     if earlier.may_interfere:
         data[FOLLOWS_FIELD] = True
     is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
@@ -155,59 +185,37 @@ def _guarded(
         kind=state.call.pair.noun,
         name=state.name,
         action=_action(state, earlier),
-        caution="; ".join(_cautions(state, earlier)),
+        caution="; ".join(wording.cautions(state, earlier)),
     )
-    changes = ChangeList((change,), is_complete=page is None, notes=tuple(_notes(state, earlier)))
+    changes = ChangeList((change,), is_complete=page is None, notes=tuple(wording.notes(state, earlier)))
     return data | changes_field(ctx, changes)
 
 
+def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> dict[str, str]:
+    before = state.for_diff(earlier.before)
+    if state.is_part:
+        return describe_object(ctx, before)
+    item = replace(reading, value=reading.value and reading.value["item"])
+    return describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True)
+
+
+def _new_warnings(state: ObjectState, ctx: DeclaredContext) -> list[str]:
+    """A plan asks again at a warning, so the approval of an earlier release's page must not meet a new one."""
+    if state.call.terms.is_former:
+        return []
+    return [mask_secrets(each, secrets_of(ctx.settings)) for each in wording.warnings(state)]
+
+
 def _field_digests(state: ObjectState, loose: Collection[str]) -> str:
-    labels = sorted({*state.guarded, *state.after})[:_KEPT_MAX]
-    digests = (Reading.of([label, state.guarded.get(label)]).digest for label in labels if label not in loose)
-    return " ".join(digest[:_PART_CHARS] for digest in digests)
+    values = state.guarded_with_name
+    labels = sorted({*values, *state.after})[:_KEPT_MAX]
+    return " ".join(value_digest(label, values.get(label)) for label in labels if label not in loose)
 
 
 def _action(state: ObjectState, earlier: EarlierCalls) -> ChangeAction:
     if state.is_deletion:
         return ChangeAction.DELETE
-    return ChangeAction.CHANGE if earlier.before else ChangeAction.CREATE
-
-
-def _cautions(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
-    if state.match.unread and state.item is not None:
-        names = listed(path[-1] for path in state.match.unread)
-        yield f"the server's read does not show {names}, so Remit cannot show or guard any value that this replaces"
-    for each in state.compared:
-        before = earlier.before.get(each.label)
-        after = each.after
-        if isinstance(before, str) and isinstance(after, str) and not each.label.endswith("base64"):
-            if loss := describe_loss(before, after):
-                yield f"in {listed([each.label])}, it {loss}"
-        elif isinstance(before, list) and isinstance(after, list):
-            kept = set(map(str, after))
-            if lost := sum(str(member) not in kept for member in before if not isinstance(member, dict)):
-                yield f"it removes {lost:,} of {len(before):,} from {listed([each.label])}"
-
-
-def _notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
-    noun = state.call.pair.noun
-    if state.item is None and not earlier.before:
-        yield f"The server shows no such {noun} now."
-    elif state.is_deletion:
-        yield f"This is the {noun} as the server shows it. Anything else that goes with it is not shown or saved."
-    elif _guesses_whole_text(state):
-        yield _WHOLE_TEXT
-    if earlier.loose:
-        names = listed(sorted(earlier.loose))
-        yield f"Earlier calls of the plan may change {names}. Remit looks for others' edits there when the plan starts."
-
-
-def _guesses_whole_text(state: ObjectState) -> bool:
-    """Only the read after the write can show whether a text is stored as it is read."""
-    pair = state.call.pair
-    if pair.confirmed or pair.item or not isinstance(state.item, str):
-        return False
-    return any(each.stored == state.item for each in state.match.fields)
+    return ChangeAction.CHANGE if earlier.before or state.is_part else ChangeAction.CREATE
 
 
 def _title(state: ObjectState) -> dict[str, str]:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from adapters.upstream.error_shapes import looks_like_error
 from adapters.upstream.responses import CallResponse, parse_json
 from server.intents._pairs.call import PairedCall
+from server.intents._pairs.lists import is_complete, matching_members, members_of
 from server.intents._pairs.matching import FIELD_GROUPS, match_fields
 from server.intents._pairs.reports import read_report
 from server.intents.declared._fields.references import (
     ID_KEYS,
     NUMBER_KEYS,
+    ids_of,
     is_empty,
     plain_name,
     snake_case,
@@ -37,6 +40,8 @@ _NOT_FOUND: Final = re.compile(r"(?i)(?<![\w/#-])404\b(?!/)|not[ _]?found|does(n
 _OTHER_CAUSE: Final = re.compile(
     r"(?i)\b(session|tool|method|host|token|credential|command|module|enotfound|5\d\d)s?\b"
 )
+_SDK_PREFIX: Final = re.compile(r"Error (executing|calling) tool '?[\w.-]+'?: ")
+"""The Python SDK and FastMCP put this before a tool's own message."""
 _JSON_BLOCK: Final = re.compile(r"(?:[^\n{\[]{0,200}:\s*)?(?:```(?:json)?\s*)?([{\[].*[}\]])\s*(?:```)?\s*", re.DOTALL)
 _TITLE_LINE: Final = re.compile(r"(?im)^(?:#+ +|[-* ]{0,4}(?:title|name|summary|subject)\**:\** +)(.+)")
 _TEXT_KEYS: Final = ("body", "text", "content", "description", "message", "path", "filename")
@@ -46,12 +51,21 @@ class NotShown(Exception):
     """The response does not show the object. The message completes "because …"."""
 
 
+class ReadFailed(NotShown):
+    """The read returned an error, which may pass."""
+
+    def __init__(self) -> None:
+        super().__init__(FAILED)
+
+
 @dataclass(frozen=True, slots=True)
 class Found:
     """`item` is None if the server says that the object does not exist."""
 
     item: Any
     name: str
+    ids: Mapping[str, Any] = field(default_factory=dict)
+    list_length: int = 0
 
 
 def find_object(call: PairedCall, response: CallResponse) -> Found:
@@ -61,9 +75,12 @@ def find_object(call: PairedCall, response: CallResponse) -> Found:
     if condition_holds(pair.absent, scope) if pair.absent else _says_not_found(call, response):
         return Found(None, _name(call, None))
     if response.is_error or response.problem == "unreadable_answer":
-        raise NotShown(FAILED)
+        raise ReadFailed
     if pair.error and condition_holds(pair.error, scope):
-        raise NotShown(FAILED)
+        raise ReadFailed
+    if pair.find:
+        document = evaluate(pair.item, scope) if pair.item else _document(call, response)
+        return _find_in_list(call, _decoded_result(document), response)
     if pair.item:
         whole = item = evaluate(pair.item, scope)
     else:
@@ -72,15 +89,52 @@ def find_object(call: PairedCall, response: CallResponse) -> Found:
             raise NotShown(_OTHER_OBJECT)
     if item is None or (not pair.item and item in ("", {})):
         raise NotShown(_NO_OBJECT)
-    return Found(whole if pair.action == "delete" else item, _name(call, item))
+    return Found(whole if pair.action == "delete" else item, _name(call, item), ids_of(item))
+
+
+def _find_in_list(call: PairedCall, document: Any, response: CallResponse) -> Found:
+    if _is_error(call, document):
+        raise ReadFailed
+    if len(call.sought) < len(call.pair.find):
+        raise NotShown("the call does not say which one it means")
+    members = list(members_of(document))
+    matches = matching_members(members, call.sought)
+    if len(matches) > 1:
+        raise NotShown("several members of the list match")
+    if matches:
+        return Found(matches[0], _name(call, matches[0]), ids_of(matches[0]), len(members))
+    if isinstance(document, dict | list) and is_complete(document, response, call.terms.list_length):
+        return Found(None, _name(call, None))
+    raise NotShown("it is not in the list, which may be incomplete")
+
+
+def _decoded_result(document: Any) -> Any:
+    """FastMCP returns a tool's text as `{"result": "…"}`."""
+    if isinstance(document, dict) and document.keys() == {"result"} and isinstance(document["result"], str):
+        parsed = _json_in(document["result"])
+        return document["result"] if parsed is None else parsed
+    return document
 
 
 def _says_not_found(call: PairedCall, response: CallResponse) -> bool:
     if response.status is not None:
         return response.status in (404, 410)
-    is_error = response.is_error or (not call.pair.item and _is_error(call, response.body or response.text))
-    message = response.text[:_MESSAGE_CHARS_MAX]
+    result = _decoded_result(response.body or response.text)
+    if isinstance(result, str) and not call.pair.item and _opens_with_not_found(call, result):
+        return True
+    is_error = response.is_error or (not call.pair.item and _is_error(call, result))
+    message = _SDK_PREFIX.sub("", response.text[:_MESSAGE_CHARS_MAX])
     return is_error and bool(_NOT_FOUND.search(message)) and not _OTHER_CAUSE.search(message)
+
+
+def _opens_with_not_found(call: PairedCall, text: str) -> bool:
+    """A long response with advice can begin `# Note Not Found: "Clients"`. The first line must name the object."""
+    first_line = _SDK_PREFIX.sub("", text.strip().partition("\n")[0][:_MESSAGE_CHARS_MAX])
+    for value in call.identity.values():
+        rest, count = re.subn(f"[\"'`]{re.escape(str(value))}[\"'`]", "", first_line)
+        if count and _NOT_FOUND.search(rest) and not _OTHER_CAUSE.search(rest):
+            return True
+    return False
 
 
 def _is_error(call: PairedCall, value: Any) -> bool:
@@ -123,7 +177,7 @@ def _unwrap(call: PairedCall, value: Any) -> tuple[Any, Any]:
     whole = value
     for _ in range(_DEPTH_MAX):
         if _is_error(call, value):
-            raise NotShown(FAILED)
+            raise ReadFailed
         if isinstance(value, list) and (member := _own_member(call, value)) is not None:
             whole = value = member
         elif isinstance(value, dict) and (key := _envelope_key(call, value)):
@@ -154,12 +208,18 @@ def _envelope_key(call: PairedCall, value: dict[str, Any]) -> str | None:
             return key
         if keys == [key] and key not in written and (is_known or isinstance(value[key], dict | list)):
             return key
+    if written or call.terms.is_former:
+        return None
+    # Whatever else the response has, such as Cloudflare's `messages`, only one member holds an object with an ID.
+    records = [key for key in keys if values_at(value[key], ID_KEYS)]
+    if len(records) == 1 and (plain_name(records[0]) in _ENVELOPES or match_fields(call, value[records[0]]).fields):
+        return records[0]
     return None
 
 
 def _own_member(call: PairedCall, members: list[Any]) -> Any:
     """Return None if the call concerns the list as a whole. Raises NotShown."""
-    if call.method and call.pair.action == "delete":
+    if call.pair.part or (call.method and call.pair.action == "delete"):
         return None
     matched = match_fields(call, members).fields if call.pair.action == "update" else []
     if matched and not any(match_fields(call, each).fields for each in members if isinstance(each, dict)):
@@ -187,7 +247,8 @@ def _own_argument(call: PairedCall, *, is_strict: bool = False) -> tuple[str, An
 
 def _is_own(call: PairedCall, item: Any, *, is_member: bool = False) -> bool | None:
     """Whether the object has the ID that was asked for. None if it shows no comparable one."""
-    own = _own_argument(call, is_strict=is_member)
+    # The only ID in a URL may be that of the object's owner, such as its zone.
+    own = _own_argument(call, is_strict=is_member or bool(call.method))
     if own is None or not isinstance(item, dict):
         return None
     name, value = own

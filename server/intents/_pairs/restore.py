@@ -11,11 +11,11 @@ from typing import Any, Final
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
 from execution.text._plurals import list_first
 from execution.views.titles import shorten_title
-from server.intents._pairs.call import PairedCall
-from server.intents._pairs.matching import is_version
+from server.intents._pairs.call import LEFT_OUT, PairedCall, with_value
 from server.intents._pairs.state import ObjectState
 from server.intents.declared._fields.references import is_empty, plain_name, snake_case
-from server.intents.declared._fields.values import DATE, WrittenField
+from server.intents.declared._fields.times import DATE
+from server.intents.declared._fields.values import WrittenField
 from server.intents.declared._renames import MAY_RENAME
 from server.intents.declared._schema_fields import FieldPath
 from server.intents.declared.expressions import nested_strings
@@ -24,7 +24,6 @@ _NAMES_MAX: Final = 6
 _NAME_CHARS_MAX: Final = 40
 _CUT_CHARS_MIN: Final = 80
 """A shorter text that ends with an ellipsis was probably written that way."""
-_LEFT_OUT: Final = object()
 _MASK: Final = re.compile(
     r"(?i)^[\w-]{0,12}(\*{3,}|•{3,})[\w-]{0,8}$|[\[<(](redacted|masked|filtered)[\]>)]|^redacted$"
 )
@@ -51,6 +50,10 @@ def inexact_reason(state: ObjectState) -> str:
     """Return why the values that were read must not be written back, or an empty string."""
     if state.is_partial:
         return "Remit has read only part of the list."
+    if state.is_part:
+        return "Remit cannot tell which values this call replaces."
+    if losses := state.call.losses:
+        return f"The server's read does not show all of {listed(losses)}."
     if converted := [each.label for each in state.match.fields if each.is_converted]:
         return f"The server shows {listed(converted)} in another form than the write takes."
     values = {each.label: each.stored for each in state.match.fields if not each.is_reference}
@@ -71,10 +74,10 @@ def plan_restore(state: ObjectState) -> Restore:
     if refusal := _obstacle(state):
         return Restore(refusal=refusal)
     plan = Restore(arguments=dict(call.given))
-    staying = [path[-1] for path, value in state.match.unread.items() if not is_version(path[-1], value)]
+    staying = [path[-1] for path in state.unread]
     for path in state.match.unread:
         if not call.is_required(path):  # it may add something, such as a comment, each time that it is sent
-            plan.arguments = _with_value(plan.arguments, path, _LEFT_OUT)
+            plan.arguments = with_value(plan.arguments, path, LEFT_OUT)
     try:
         for each in state.match.fields:
             if not _restore_field(plan, call, each):
@@ -94,7 +97,7 @@ def plan_restore(state: ObjectState) -> Restore:
 
 def _obstacle(state: ObjectState) -> str:
     call = state.call
-    if any(call.is_required(path) and is_version(path[-1], value) for path, value in state.match.unread.items()):
+    if any(call.is_required(path) and call.is_condition(path, value) for path, value in state.match.unread.items()):
         return "The tool needs the object's version, which the write changes."
     address = {plain_name(each) for each in call.identity.values() if isinstance(each, str)}
     for each in state.compared:
@@ -112,11 +115,11 @@ def _restore_field(plan: Restore, call: PairedCall, written: WrittenField) -> bo
         value = _empty_argument(call, written)
     else:
         value = _as_listed_choice(call, written.path, written.as_argument())
-    if value is _LEFT_OUT or call.means_omitted(written.path, value):
+    if value is LEFT_OUT or call.means_omitted(written.path, value):
         return False
     if written.stored is None and value in ("", 0) and not written.shows_sent:
         plan.limits.append(f"{listed([written.label])} had no value, and the server may not let Remit clear it.")
-    plan.arguments = _with_value(plan.arguments, written.path, value)
+    plan.arguments = with_value(plan.arguments, written.path, value)
     plan.restored.append(written.label)
     return True
 
@@ -133,7 +136,7 @@ def _empty_argument(call: PairedCall, written: WrittenField) -> Any:
         return ""
     if type(sent) is int and _NUMBERED_REFERENCE.fullmatch(snake_case(path[-1])):
         return 0
-    return _LEFT_OUT
+    return LEFT_OUT
 
 
 def _as_listed_choice(call: PairedCall, path: FieldPath, value: Any) -> Any:
@@ -143,12 +146,3 @@ def _as_listed_choice(call: PairedCall, path: FieldPath, value: Any) -> Any:
     if not choices or text in choices:
         return value
     return next((json.loads(each) for each in sorted(choices) if each.casefold() == text.casefold()), value)
-
-
-def _with_value(container: Any, path: FieldPath, value: Any) -> Any:
-    """Return a copy with another value at the path, which can lead through JSON in a string."""
-    if isinstance(container, str):
-        return json.dumps(_with_value(json.loads(container), path, value), ensure_ascii=False)
-    name = path[0]
-    member = _with_value(container.get(name, {}), path[1:], value) if path[1:] else value
-    return {key: each for key, each in {**container, name: member}.items() if each is not _LEFT_OUT}

@@ -1,41 +1,73 @@
-"""What one reading says about an update or a deletion: the two sides of its diff, and what is guarded and saved."""
+"""What one reading says about a call: the two sides of its diff, and what is guarded and saved."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
 from execution.core._calls.readings import CURRENT, Reading, Readings
 from server.intents._pairs.call import PairedCall
+from server.intents._pairs.former import formerly_guarded
+from server.intents._pairs.guard import WHOLE, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
-from server.intents.declared._fields.references import ID_KEYS, as_list, is_empty, snake_case, title_of, values_at
-from server.intents.declared._fields.steady import embeds_others, steady, without_relative_times
+from server.intents._pairs.terms import Terms
+from server.intents.declared._fields.references import (
+    ID_KEYS,
+    as_list,
+    is_empty,
+    is_opaque_id,
+    snake_case,
+    title_of,
+    values_at,
+)
+from server.intents.declared._fields.steady import embeds_others, without_relative_times
 from server.intents.declared._fields.values import WrittenField
+from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared.expressions import BadValue, evaluate
 
 ROUND_TRIP: Final = "round_trip"
-"""A second reading, which is true if the object shows what was sent. After a write, only digests are kept."""
-WHOLE: Final = "value"
-"""The label of an object that has no fields."""
+"""A reading that is true if the object shows what was sent. After a write, only digests are kept."""
+NAME: Final = "name"
+"""A reading of the name on the page. It is separate, so that a call can follow its agent's earlier renaming."""
+OBJECT: Final = "object"
+"""A reading that saves the whole object before an update. Its digest is constant, so it guards nothing."""
+IDS_LABEL: Final = "(ID)"
+NAME_LABEL: Final = "(name)"
 _OWN_LINK: Final = re.compile(r"(html|avatar|api|web)_url|_links|self")
 
 
 @dataclass(frozen=True)
 class ObjectState:
-    """`item` is None if the object does not exist. `is_partial` marks one page of a longer list."""
+    """`item` is None if the object does not exist. `is_partial` marks one page of a longer list.
+
+    ids: the object's own IDs, by their plain names. list_length: that of the list in which it was found.
+    """
 
     call: PairedCall
     item: Any
     name: str = ""
     is_partial: bool = False
+    ids: Mapping[str, Any] = field(default_factory=dict)
+    list_length: int = 0
 
     @staticmethod
     def of(call: PairedCall, reading: Reading) -> ObjectState | None:
         """Return None if the value was not read or not saved."""
         if reading.is_absent:
             return ObjectState(call, None)
-        return ObjectState(call, **reading.value) if reading.value else None
+        if not reading.value:
+            return None
+        saved = dict(reading.value)
+        terms = Terms.from_document(saved.pop("terms", None))
+        return ObjectState(replace(call, terms=terms), **saved)
+
+    def under(self, terms: Terms) -> ObjectState:
+        """Return the same reading for a call with other terms."""
+        return replace(self, call=replace(self.call, terms=terms))
 
     @property
     def is_deletion(self) -> bool:
@@ -43,50 +75,130 @@ class ObjectState:
 
     @cached_property
     def match(self) -> Match:
-        return Match() if self.is_deletion else match_fields(self.call, self.item)
+        if self.call.pair.action != "update":
+            return Match()
+        return match_fields(self.call, self.item)
+
+    @property
+    def is_part(self) -> bool:
+        """Whether the call changes an existing object in a way that Remit cannot predict, such as in one section."""
+        return self.call.pair.action == "update" and self.item is not None and not self.match.fields
+
+    @property
+    def needs_whole_guard(self) -> bool:
+        """A flag such as `notify` is no content. Any other value without a field may be stored anywhere."""
+        if self.item is None:
+            return False
+        has_content = any(not isinstance(each, bool) and not is_empty(each) for each in self.unread.values())
+        return self.is_deletion or self.is_part or has_content
 
     @property
     def compared(self) -> list[WrittenField]:
         return [each for each in self.match.fields if not (each.is_omitted or each.is_converted)]
 
     @property
+    def unread(self) -> dict[FieldPath, Any]:
+        """The values for which the object has no field, except the write's conditions."""
+        return {path: value for path, value in self.match.unread.items() if not self.call.is_condition(path, value)}
+
+    @property
     def unchecked(self) -> list[str]:
         """The arguments of which a reading cannot tell whether they were stored."""
         converted = [each.path for each in self.match.fields if each.is_converted]
-        return [path[-1] for path in (*self.match.unread, *converted)]
+        return [path[-1] for path in (*self.unread, *converted)]
 
     @property
     def shows_write(self) -> bool:
         if self.is_deletion:
             return self.item in (None, [])
+        if self.item is None or self.is_other_object:
+            return False
+        if self.match.fields:
+            return bool(self.compared) and all(each.shows_sent for each in self.compared)
         # Many servers leave out a field that is empty.
-        has_evidence = bool(self.compared) or (not self.match.fields and all(map(is_empty, self.match.unread.values())))
-        return self.item is not None and has_evidence and all(each.shows_sent for each in self.compared)
+        return bool(self.unread) and all(map(is_empty, self.unread.values()))
+
+    @cached_property
+    def lasting_ids(self) -> dict[str, Any]:
+        """The IDs that no other object can get. A small number in the call's address may be a position in a list."""
+        if opaque := {name: value for name, value in self.ids.items() if is_opaque_id(value)}:
+            return opaque
+        address = set(map(str, self.call.identity.values()))
+        is_global = "id" in self.ids and str(self.ids["id"]) not in address
+        return {"id": self.ids["id"]} if is_global else {}
+
+    @property
+    def identity(self) -> str:
+        return value_digest(IDS_LABEL, self.lasting_ids) if self.lasting_ids else ""
+
+    @property
+    def is_other_object(self) -> bool:
+        """Whether the address now leads to another object than the page showed."""
+        signed = self.call.terms.identity
+        return bool(signed) and self.item is not None and signed != self.identity
+
+    @property
+    def guarded_name(self) -> str:
+        """A lasting ID tells a renamed object from another one. Without it, only the name can."""
+        has_lasting_address = any(map(is_opaque_id, self.call.identity.values())) and not self.ids
+        if self.lasting_ids or has_lasting_address:
+            return ""
+        return without_relative_times(self.name)
+
+    @cached_property
+    def declared_values(self) -> dict[str, Any]:
+        """The values of the pair's `guard` and `condition`."""
+        values = {}
+        for label, source in (self.call.pair.guard | self.call.pair.condition).items():
+            with suppress(BadValue):
+                values[label] = evaluate(source, self.item)
+        return {label: value for label, value in values.items() if value is not None}
+
+    @cached_property
+    def written_values(self) -> dict[str, Any]:
+        """The fields that the call sets, as they are compared with another reading."""
+        if self.call.terms.is_former:
+            return self.guarded
+        return {each.label: each.contents for each in self.match.fields if not is_empty(each.stored)}
 
     @cached_property
     def guarded(self) -> dict[str, Any]:
-        """The values whose change stops the write, by their labels."""
-        pair = self.call.pair
-        if not self.is_deletion:
-            return {each.label: each.guarded for each in self.match.fields if not is_empty(each.stored)}
-        if pair.item and not values_at(self.item, ID_KEYS):  # a declared bare value is all content
-            members = self.item if isinstance(self.item, dict) else {WHOLE: self.item}
-            return {name: value for name, value in members.items() if name not in pair.ignore}
-        value = without_relative_times(self.item) if isinstance(self.item, str) else steady(self.item, pair.ignore)
-        return value if isinstance(value, dict) else {WHOLE: value}
+        """The values whose change stops the write, by their labels. The name is guarded apart from them."""
+        call = self.call
+        if call.terms.is_former:
+            return formerly_guarded(call.pair, self.item, self.match)
+        values = whole_values(call.pair, self.item, call.terms) if call.terms.is_whole else {}
+        # These come last, because they stay guarded whatever the terms leave out.
+        for label, value in (*self.declared_values.items(), *self.written_values.items()):
+            values[label if values.get(label, value) == value else f"{label} "] = value
+        if ids := self.lasting_ids or self.ids:
+            values[IDS_LABEL] = dict(ids)
+        return values
+
+    @property
+    def guarded_with_name(self) -> dict[str, Any]:
+        if self.call.terms.is_former or not self.guarded_name:
+            return self.guarded
+        return {**self.guarded, NAME_LABEL: self.guarded_name}
 
     @property
     def before(self) -> dict[str, Any]:
         if self.item is None:
             return {}
-        if not self.is_deletion:
-            return {each.label: each.before for each in self.match.fields}
-        return _readable(self.item) if isinstance(self.item, dict) else {WHOLE: _readable(self.item)}
+        if self.is_deletion or self.is_part:
+            shown = _readable(self.item)
+            return shown if isinstance(shown, dict) else {WHOLE: shown}
+        return {each.label: each.before for each in self.match.fields}
 
     @property
     def after(self) -> dict[str, Any]:
-        created = {path[-1]: value for path, value in self.match.unread.items()} if self.item is None else {}
-        return created | {each.label: each.after for each in self.match.fields}
+        if self.item is None:
+            return {path[-1]: value for path, value in self.match.unread.items()} | self._written
+        return self._written
+
+    @property
+    def _written(self) -> dict[str, Any]:
+        return {each.label: each.after for each in self.match.fields}
 
     def for_diff(self, side: dict[str, Any]) -> Any:
         """A bare text is compared without a label."""
@@ -95,19 +207,43 @@ class ObjectState:
         return values[0] if is_bare else side or None
 
     def readings(self) -> Readings:
-        labels = [each.label for each in self.match.fields]
+        readings = {CURRENT: self._current_reading(), ROUND_TRIP: Reading.of(self._holds_write())}
+        if self.call.terms.is_former:
+            return readings
+        readings[NAME] = Reading.of(self.guarded_name, f"pair:{self.call.object_key}:name")
+        readings[OBJECT] = replace(Reading.of(OBJECT), value=None if self.is_deletion else self.item)
+        return readings
+
+    def _current_reading(self) -> Reading:
+        terms = self.call.terms
+        labels = [WHOLE] if terms.is_whole else [each.label for each in self.match.fields]
         name = f"pair:{Reading.of([self.call.object_key, labels]).digest}"
-        current = Reading.of(None, name)
-        if self.item is not None:
-            value = {"item": self._saved_item(), "name": self.name, "is_partial": self.is_partial}
-            current = Reading(value=value, digest=Reading.of(self.guarded).digest, object=name)
-        is_round_trip = self.shows_write and all(each.is_round_trip for each in self.compared)
-        return {CURRENT: current, ROUND_TRIP: Reading.of(is_round_trip)}
+        if self.item is None:
+            return Reading.of(None, name)
+        value = {"item": self._saved_item(), "name": self.name, "is_partial": self.is_partial}
+        if not terms.is_former:
+            value |= {"ids": dict(self.ids), "terms": terms.to_document()}
+        return Reading(value=value, digest=Reading.of(self.guarded).digest, object=name)
+
+    def _holds_write(self) -> bool:
+        """Whether the read holds the written fields, so that their earlier values can be put back."""
+        if self.shows_write and all(each.is_round_trip for each in self.compared):
+            return True
+        if self.is_other_object or not self.compared:
+            return False
+        return all(each.is_round_trip or self._was_respelled(each) for each in self.compared)
+
+    def _was_respelled(self, written: WrittenField) -> bool:
+        """Whether the field has moved since the page, as when `tomorrow` is stored as a date."""
+        signed = self.call.terms.digests
+        value = self.written_values.get(written.label)
+        has_moved = bool(signed) and value is not None and value_digest(written.label, value) not in signed
+        return has_moved and written.may_be_respelled
 
     def _saved_item(self) -> Any:
-        """An update saves only the fields that it replaces."""
+        """The undo of an update needs only the fields that it replaces."""
         fields = self.match.fields
-        needs_all = self.is_deletion or self.call.pair.undo or not all(each.sources for each in fields)
+        needs_all = self.is_deletion or self.is_part or self.call.pair.undo or not all(each.sources for each in fields)
         if needs_all or not isinstance(self.item, dict):
             return self.item
         return {name: self.item[name] for each in fields for name in each.sources}

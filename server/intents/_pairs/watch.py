@@ -1,33 +1,34 @@
-"""Makes a pair's read, and says what the readings around a write show."""
+"""Makes a pair's read."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from adapters.upstream.responses import CallResponse, parse_json
+from _remit.progress import report_progress
+from adapters.upstream.responses import CallResponse
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import STATE_FIELD
-from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, SHOWN_OTHERWISE, STORED
 from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
-from server.intents._pairs.call import PairedCall, paired_call
-from server.intents._pairs.responses import NotShown, find_object
-from server.intents._pairs.restore import listed
+from server.intents._pairs.call import PairedCall, as_declared_type, paired_call
+from server.intents._pairs.read_back import ReadBack
+from server.intents._pairs.responses import NotShown, ReadFailed, find_object
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.table import Tool
-from server.intents.declared._fields.references import is_empty
+from server.intents._pairs.terms import Terms
 from server.intents.declared._partial_lists import PartialList, partial_list
-from server.intents.declared._renames import RENAMED
-from server.intents.declared._stored_values import is_withheld, stored_text
 from server.intents.declared._watch import CHANGED
 from server.intents.declared.expressions import BadValue
 from server.intents.declared.models import settings_scope
 from server.intents.declared.operations import DeclaredContext
 
 NOT_READABLE: Final = "object_not_readable"
+READ_PAUSES_S: Final = (0.5, 1.0, 2.0, 4.0, 8.0, 8.0, 8.0, 8.0, 8.0, 8.0)
+"""The pauses between the reads of an approved call. A tool's error does not say whether it will pass."""
 _NAME_CHARS_MAX: Final = 72
 
 
@@ -41,6 +42,12 @@ class PairWatch:
     recovers = True
     is_exact = True
 
+    def call_of(self, ctx: DeclaredContext) -> PairedCall | None:
+        """Return the call with the terms of its page, or None if no pair applies."""
+        signed = ctx.results.get(CHANGED)
+        terms = Terms(accepted_at_ms=ctx.accepted_at_ms) if signed is None else Terms.signed_in(signed.data)
+        return paired_call(self.tool, ctx.args.arguments, terms)
+
     async def fetch(self, call: PairedCall, ctx: DeclaredContext) -> tuple[ObjectState, PartialList | None]:
         """Read the object. Raises NotShown, or Unprepared while the system is down."""
         read = self.reads.get(call.pair.read)
@@ -52,10 +59,23 @@ class PairWatch:
             found = find_object(call, response)
         except (BadValue, RecursionError):
             raise NotShown(f"the pair does not fit the tool {read.name}") from None
-        page = partial_list(read.declaration.checks[0], response, found.item)
+        page = None
+        if not call.pair.find:  # a member of a list is complete, however long the list is
+            page = partial_list(read.declaration.checks[0], response, found.item)
         # Masking comes first, because a secret that was cut in two would no longer be recognized.
         name = shorten_title(mask_secrets(found.name, secrets_of(ctx.settings)), _NAME_CHARS_MAX)
-        return ObjectState(call, found.item, name, is_partial=page is not None and page.is_certain), page
+        is_partial = page is not None and page.is_certain
+        return ObjectState(call, found.item, name, is_partial, found.ids, found.list_length), page
+
+    async def fetch_patiently(self, call: PairedCall, ctx: DeclaredContext) -> tuple[ObjectState, PartialList | None]:
+        """Like `fetch`, but repeat a read that returns an error for about a minute."""
+        for pause_s in READ_PAUSES_S:
+            try:
+                return await self.fetch(call, ctx)
+            except ReadFailed:
+                report_progress("The server's read returned an error. Reading again")
+                await asyncio.sleep(pause_s)
+        return await self.fetch(call, ctx)
 
     async def _query(self, read: Tool, call: PairedCall, ctx: DeclaredContext) -> CallResponse:
         request = read.declaration.checks[0]
@@ -79,18 +99,24 @@ class PairWatch:
 
     async def read(self, ctx: DeclaredContext) -> Readings:
         """A call whose page showed no values is not read again. For any other, a failed read raises Unprepared."""
-        call = paired_call(self.tool, ctx.args.arguments)
+        return readings_of(await self.read_state(ctx))
+
+    async def read_state(self, ctx: DeclaredContext, *, is_patient: bool = False) -> ObjectState | None:
+        """Like `read`. Return None for an object that is not read."""
+        call = self.call_of(ctx)
         signed = ctx.results.get(CHANGED)
-        unread = {CURRENT: Reading.unreadable()}
-        if call is None or not call.pair.is_guarded or (signed is not None and STATE_FIELD not in signed.data):
-            return unread
+        if call is None or not call.pair.is_guarded:
+            return None
+        if signed is not None and STATE_FIELD not in signed.data:
+            return None
+        fetch = self.fetch_patiently if is_patient else self.fetch
         try:
-            state, _ = await self.fetch(call, ctx)
+            state, _ = await fetch(call, ctx)
         except NotShown as error:
             if signed is None:
-                return unread
+                return None
             raise not_readable(error) from None
-        return state.readings()
+        return state
 
     def reads_own_url(self, call: PairedCall) -> bool:
         """Whether the read is the GET of the URL that is written. HTTP defines those to be one resource."""
@@ -100,41 +126,31 @@ class PairWatch:
         return is_update and read is not None and read.declaration.checks[0].request == f"GET {path}"
 
     def state(self, ctx: DeclaredContext, readings: Readings) -> ObjectState | None:
-        call = paired_call(self.tool, ctx.args.arguments)
+        call = self.call_of(ctx)
         return ObjectState.of(call, readings[CURRENT]) if call else None
 
     def sides(self, ctx: DeclaredContext, current: Reading) -> tuple[Any, Any]:
         state = self.state(ctx, {CURRENT: current})
         return (state.before, state.after) if state else (None, None)
 
-    def shows_write(self, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
-        now = self.state(ctx, after)
-        return now is not None and now.shows_write and not self._vanished(ctx, before, now)
+    def read_back(self, ctx: DeclaredContext, before: Readings, after: Readings) -> ReadBack | None:
+        call = self.call_of(ctx)
+        if call is None:
+            return None
+        return ReadBack(call, before, after, is_exact=call.pair.confirmed or self.reads_own_url(call))
 
-    def _vanished(self, ctx: DeclaredContext, before: Readings, now: ObjectState) -> list[str]:
-        """Return the fields that the read had, and lacks although they were given a value."""
-        earlier = self.state(ctx, before)
-        fields = earlier.compared if earlier else []
-        return [each.label for each in fields if not is_empty(now.match.unread.get(each.path))]
+    def shows_write(self, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
+        read_back = self.read_back(ctx, before, after)
+        return read_back is not None and read_back.shows_write
 
     def differences(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Mapping[str, str]:
-        now = self.state(ctx, after)
-        if now is None:
-            return {}
-        if now.is_deletion:
-            return {} if now.shows_write else {NOTICE: f"The server still showed the {now.call.pair.noun} afterwards."}
-        if now.item is None:
-            return {} if before[CURRENT].is_absent else {NOTICE: f"{RENAMED} Remit cannot undo this."}
-        differing = [each for each in now.compared if not each.shows_sent]
-        stored = {each.label: each.before for each in differing if not is_withheld(each.label, each.sent, each.stored)}
-        stored |= dict.fromkeys(self._vanished(ctx, before, now))
-        secrets = secrets_of(ctx.settings)
-        if stored:
-            finding = DIFFERS if now.call.pair.confirmed or self.reads_own_url(now.call) else SHOWN_OTHERWISE
-            return {READ_BACK: finding, STORED: stored_text(stored, secrets)}
-        if unchecked := [*now.unchecked, *(each.label for each in differing)]:
-            return {NOTICE: mask_secrets(f"Remit could not read back {listed(unchecked)}.", secrets)}
-        return {}
+        read_back = self.read_back(ctx, before, after)
+        return read_back.differences(ctx) if read_back else {}
+
+
+def readings_of(state: ObjectState | None) -> Readings:
+    """Return the readings of an object that may not have been read."""
+    return {CURRENT: Reading.unreadable()} if state is None else state.readings()
 
 
 def not_readable(error: NotShown) -> Unprepared:
@@ -143,15 +159,13 @@ def not_readable(error: NotShown) -> Unprepared:
 
 
 def _valid_arguments(read: Tool, call: PairedCall) -> dict[str, Any]:
-    """One tool can take an ID as a number, and the other as a text. Raises NotShown or BadValue."""
-    arguments = dict(call.read_arguments)
-    for name, value in arguments.items():
-        described = read.input_schema.document.get("properties", {}).get(name)
+    """Raises NotShown or BadValue."""
+    properties = read.input_schema.document.get("properties", {})
+    arguments = {}
+    for name, value in call.read_arguments.items():
+        described = properties.get(name)
         kind = described.get("type") if isinstance(described, dict) else None
-        if kind == "string" and type(value) is int:
-            arguments[name] = str(value)
-        elif kind in ("integer", "number") and isinstance(value, str) and type(parse_json(value)) is int:
-            arguments[name] = int(value)
+        arguments[name] = as_declared_type(value, [kind])
     try:
         return dict(read.input_schema.validated(arguments))
     except ValueError:

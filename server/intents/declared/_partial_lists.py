@@ -56,7 +56,7 @@ def partial_list(call: CallTable, response: CallResponse, value: Any) -> Partial
     total = envelope.total(response.headers)
     if is_collection and isinstance(response.body, dict):
         total = max(total, _stated_size(response.body, len(items)))
-    if total > len(items) or _announces_more(envelope, response):
+    if total > len(items) or announces_more(envelope, response):
         return PartialList(count=len(items), total=total, is_certain=True)
     if total or envelope.is_last_page() or not is_collection or call.tool or len(items) < PAGE_ITEMS_MIN:
         return None
@@ -81,7 +81,8 @@ def _stated_size(body: dict[str, Any], count: int) -> int:
     return stated if isinstance(stated, int) and stated > count else 0
 
 
-def _announces_more(envelope: PagingEnvelope, response: CallResponse) -> bool:
+def announces_more(envelope: PagingEnvelope, response: CallResponse) -> bool:
+    """Whether the response says that further items follow."""
     if envelope.has_more() or envelope.names_next_page() or envelope.is_cut_short(is_list=True):
         return True
     return envelope.has_several_pages(response.headers) or bool(_NEXT_LINK.search(response.headers.get("link", "")))

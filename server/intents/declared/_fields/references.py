@@ -26,6 +26,11 @@ def is_empty(value: Any) -> bool:
     return value in (None, "", [], {})
 
 
+def is_opaque_id(value: Any) -> bool:
+    """Whether it is an ID such as a UUID, which no other object gets."""
+    return not str(value).isdecimal() and _OPAQUE_ID.fullmatch(str(value)) is not None
+
+
 def as_list(value: Any) -> list[Any]:
     if isinstance(value, list):
         return value
@@ -38,6 +43,11 @@ def values_at(item: Any, keys: Sequence[str]) -> list[Any]:
         return []
     members = {plain_name(name): value for name, value in item.items() if type(value) in (str, int) and value != ""}
     return [members[key] for key in keys if key in members]
+
+
+def ids_of(item: Any) -> dict[str, Any]:
+    """Return an object's own IDs by their plain names."""
+    return {key: found[0] for key in ID_KEYS if (found := values_at(item, [key]))}
 
 
 def identity_of(item: Any) -> Any:

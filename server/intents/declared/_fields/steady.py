@@ -5,6 +5,7 @@ Digests of the result are stored with waiting commands, so it must stay the same
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Collection
 from typing import Any, Final
@@ -71,15 +72,15 @@ def without_relative_times(text: str) -> str:
     return _RELATIVE_TIME.sub("", text)
 
 
-def steady(value: Any, ignored: Collection[str] = (), depth: int = 0) -> Any:
-    """Return the value without what changes by itself."""
+def steady(value: Any, ignored: Collection[str] = (), depth: int = 0, *, by_id: bool = True) -> Any:
+    """Return the value without what changes by itself. `by_id` reduces embedded objects to their IDs."""
     if isinstance(value, str):
         signed = None if " " in value else _SIGNED_URL.match(value)
         return signed[1] if signed else value
     if depth > _DEPTH_MAX or not isinstance(value, dict | list):
         return value
     if isinstance(value, list):
-        return [steady(each, ignored, depth + 1) for each in value]
+        return [steady(each, ignored, depth + 1, by_id=by_id) for each in value]
     kept = {}
     for name, member in value.items():
         if name in ignored or is_empty(member) or _changes_by_itself(name, member, is_own=depth == 0):
@@ -87,10 +88,13 @@ def steady(value: Any, ignored: Collection[str] = (), depth: int = 0) -> Any:
         is_user_data = name in _CONTENT_KEYS and values_at(value, ID_KEYS)
         if is_user_data:  # it can have any field names
             kept[name] = member
-        elif embeds_others(name, member):
+        elif by_id and embeds_others(name, member):
             kept[name] = identities(member)
+        elif not by_id and isinstance(member, list) and is_unordered(name):
+            members = steady(member, ignored, depth + 1, by_id=False)
+            kept[name] = sorted(members, key=lambda each: json.dumps(each, sort_keys=True))
         else:
-            kept[name] = steady(member, ignored, depth + 1)
+            kept[name] = steady(member, ignored, depth + 1, by_id=by_id)
     return kept
 
 

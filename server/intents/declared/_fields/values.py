@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from contextlib import suppress
+from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
 from functools import cached_property
 from typing import Any, Final
 
@@ -24,11 +23,12 @@ from server.intents.declared._fields.references import (
     values_at,
 )
 from server.intents.declared._fields.steady import identities, is_content, is_unordered, steady
+from server.intents.declared._fields.times import is_same_time
 from server.intents.declared._schema_fields import FieldPath
 
-DATE: Final = re.compile(r"\d{4}-\d\d-\d\d([T ][\d:.]+(Z|[+-][\d:]+)?)?")
 _NOT_SENT: Final = "(not sent: the server keeps or resets it)"
 _KEYWORDS: Final = re.compile(r"(.*_)?(state|status|priority|visibility|type|colou?r)")
+_SHORT_VALUE: Final = re.compile(r"[^\n<>&]{1,40}")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,7 +99,7 @@ class WrittenField:
             return named == set(map(id, as_list(self.stored)))
         if self.stored is None and self.sent == 0:  # the usual way to remove a reference
             return True
-        if isinstance(self.sent, str) and isinstance(self.stored, str) and _KEYWORDS.fullmatch(snake_case(self.label)):
+        if isinstance(self.sent, str) and isinstance(self.stored, str) and self.is_keyword:
             return self.sent.lstrip("#").casefold() == self.stored.lstrip("#").casefold()
         return _includes(self._ordered(self.stored), self._ordered(self.sent))
 
@@ -112,8 +112,51 @@ class WrittenField:
         return {str(each).casefold() for each in handles} == {str(each).casefold() for each in as_list(self.sent)}
 
     @property
+    def is_keyword(self) -> bool:
+        return _KEYWORDS.fullmatch(snake_case(self.label)) is not None
+
+    @property
+    def may_be_respelled(self) -> bool:
+        """Whether another value in the read may mean the same. A text that differs shows a read that alters texts."""
+        if self.is_reference:
+            return False
+        sent = as_list(self.sent)
+        is_short = all(type(each) in (str, int, float, bool) and _SHORT_VALUE.fullmatch(str(each)) for each in sent)
+        is_cut = isinstance(self.stored, str) and str(self.sent).startswith(self.stored.rstrip(".…"))
+        return is_short and not is_cut and len(sent) == len(as_list(self.stored))
+
+    @property
+    def contents(self) -> Any:
+        """The stored value as a pair compares it with a later reading."""
+        if self.is_reference:
+            return sorted(json.dumps(self._referenced(each), sort_keys=True) for each in as_list(self.stored))
+        is_records = self.sources and all(values_at(each, ["id"]) for each in as_list(self.stored))
+        if not is_records or not isinstance(self.stored, list):
+            return self._ordered(self.stored)
+        written = {name for each in as_list(self.sent) if isinstance(each, dict) for name in each}
+        return [
+            steady(each, by_id=False) | {name: each[name] for name in written & each.keys()} for each in self.stored
+        ]
+
+    def _referenced(self, member: Any) -> Any:
+        """An object stands for itself by its ID only if the write sends nothing but that ID or its name."""
+        if not title_of(member):
+            return steady(member, by_id=False)
+        handle = self._handle(member)
+        if isinstance(handle, dict):
+            return [identity_of(member), handle]
+        return identity_of(member)
+
+    @cached_property
+    def removed_members(self) -> dict[FieldPath, Any]:
+        """The members of a stored object that the sent one omits. A server that merges the two keeps them."""
+        if self.is_reference or self.is_omitted:
+            return {}
+        return dict(_omitted_members(self.stored, self.sent, ()))
+
+    @property
     def guarded(self) -> Any:
-        """The stored value as it is compared with a later reading."""
+        """The stored value as release 0.8.0 compared it. Waiting commands and `current` reads depend on its digest."""
         if self.is_reference:
             return identities(self.stored)
         is_records = self.sources and all(values_at(each, ["id"]) for each in as_list(self.stored))
@@ -125,7 +168,7 @@ class WrittenField:
     @property
     def before(self) -> Any:
         if not self.is_reference:
-            return self._ordered(self.stored)
+            return self._ordered(_without_descriptors(self.stored, self.sent))
         names = list(map(self._describe, as_list(self.stored)))
         return sorted(names, key=str) if isinstance(self.stored, list) else names[0]
 
@@ -185,6 +228,30 @@ class WrittenField:
         return f"{title} ({handle})" if title else handle
 
 
+def _without_descriptors(stored: Any, sent: Any) -> Any:
+    """Leave out what only describes a value, as `id` and `type` do in `{"id": "a", "type": "url", "url": "…"}`."""
+    if not (isinstance(stored, dict) and isinstance(sent, dict) and sent):
+        return stored
+    kept = {}
+    for name, value in stored.items():
+        names_sent_member = isinstance(value, str) and value in sent
+        if name in sent or not (name == "id" or names_sent_member):
+            kept[name] = value
+    return kept
+
+
+def _omitted_members(stored: Any, sent: Any, path: FieldPath) -> Iterator[tuple[FieldPath, Any]]:
+    if not (isinstance(stored, dict) and isinstance(sent, dict)):
+        return
+    if path and values_at(stored, ID_KEYS):  # the call refers to another object, which has its own fields
+        return
+    for name, value in _without_descriptors(stored, sent).items():
+        if name in sent:
+            yield from _omitted_members(value, sent[name], (*path, name))
+        elif not is_empty(value):
+            yield (*path, name), value
+
+
 def _is_handle_object(value: Any) -> bool:
     return isinstance(value, dict) and len(value) == 1 and bool(values_at(value, (*ID_KEYS, *HANDLE_KEYS)))
 
@@ -202,14 +269,6 @@ def _includes(stored: Any, sent: Any) -> bool:
     if isinstance(stored, list) and isinstance(sent, list):
         return len(stored) == len(sent) and all(map(_includes, stored, sent))
     if isinstance(stored, str) and isinstance(sent, str):
-        return stored.strip().splitlines() == sent.strip().splitlines() or _is_same_time(stored, sent)
+        return stored.strip().splitlines() == sent.strip().splitlines() or is_same_time(stored, sent)
     first, second = (parse_json(each) if isinstance(each, str) else each for each in (stored, sent))
     return bool(first == second)
-
-
-def _is_same_time(stored: str, sent: str) -> bool:
-    if not (DATE.fullmatch(stored) and DATE.fullmatch(sent)):
-        return False
-    with suppress(ValueError):
-        return stored.startswith(sent) or datetime.fromisoformat(stored) == datetime.fromisoformat(sent)
-    return False

@@ -4,9 +4,9 @@ import pytest
 
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.preview import _notes
 from server.intents._pairs.responses import find_object
 from server.intents._pairs.restore import plan_restore
+from server.intents._pairs.wording import notes
 from tests.support.wrapping.paired_calls import call_with, response, saved
 
 RECORD = {"title": "Jam", "text": "Old", "jar_count": 4}
@@ -56,7 +56,7 @@ def test_a_report_is_named_shown_and_guarded_but_never_written_back(text, replac
     ],
 )
 def test_a_part_of_a_value_is_not_taken_for_all_of_it(text, sent):
-    assert saved(call_with({"content": sent}), text).before in ({}, {"content": text})
+    assert saved(call_with({"content": sent}), text).before in ({"value": text}, {"content": text})
 
 
 @pytest.mark.parametrize(
@@ -64,4 +64,4 @@ def test_a_part_of_a_value_is_not_taken_for_all_of_it(text, sent):
 )
 def test_the_page_says_when_it_takes_a_whole_response_for_the_text(item, is_guess):
     state = saved(call_with({"content": "New"}, required=["content"]), item)
-    assert ("whole response" in "".join(_notes(state, EarlierCalls(state.before)))) == is_guess
+    assert ("whole response" in "".join(notes(state, EarlierCalls(state.before)))) == is_guess

@@ -2,45 +2,13 @@
 
 import json
 
-import pytest
-
 from execution.core._calls.shown_values import AS_SHOWN
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.profiled import approved, plan, serving, undo
 from tests.server.wrapping.selections import key_file
+from tests.support.wrapping.tracker import ISSUE, PAIR, comment, delete, page, update
+from tests.support.wrapping.tracker import tracker as tracker
 from tests.support.wrapping.undo import promises
-from tests.testbeds.tracker_mcp import Tracker
-
-ISSUE = {"title": "Login fails", "state": "open", "body": "Steps\nto repeat", "milestone_id": 1}
-ISSUE |= {"labels": ["bug", "docs"], "comments": []}
-PAIR = {"read": "get_issue", "noun": "issue", "arguments": {"issue_number": "${args.issue_number}"}}
-
-
-@pytest.fixture
-async def tracker(desk, tmp_path):
-    server = Tracker(tmp_path / "tracker")
-    server.folder.mkdir()
-    server.store({"issues": dict.fromkeys("12345", ISSUE)})
-    await desk.wrapped("bugs", command=server.command)
-    for tool, action in {"update_issue": "update", "delete_issue": "delete", "add_comment": "parent"}.items():
-        desk.edit("bugs", tool, pair=PAIR | {"action": action})
-    return server
-
-
-def update(number, **values):
-    return "bugs_update_issue", {"issue_number": number, **values}
-
-
-def delete(number):
-    return "bugs_delete_issue", {"issue_number": number}
-
-
-def comment(number):
-    return "bugs_add_comment", {"issue_number": number, "body": "Bye"}
-
-
-def page(agent):
-    return json.dumps(agent.desk.shown.subject["facts"], ensure_ascii=False)
 
 
 def removed(agent):
@@ -175,6 +143,7 @@ async def test_a_bad_read_costs_the_diff_and_never_an_approved_guard(desk, track
         calls = [{"tool": "propose_bugs_delete_issue", "arguments": {"issue_number": number}} for number in (3, 4)]
         planned = await agent.settled(await agent.send("propose_plan", {"title": "Tidy", "calls": calls}))
         tracker.set(read_result="Error: no access")
+        monkeypatch.setattr("server.intents._pairs.watch.READ_PAUSES_S", (0.01, 0.01))
         for status in (waiting, planned):
             ended = await approved(agent, status)
             assert (ended["state"], "could not read" in json.dumps(ended)) == ("FAILED", True), ended

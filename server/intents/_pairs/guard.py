@@ -1,0 +1,122 @@
+"""Reduces a whole object to the values that a guard compares. Only bookkeeping is left out.
+
+Digests of the result are stored with waiting commands, so it must stay the same for the same input.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+from execution.core._calls.readings import Reading
+from server.intents._pairs.table import PairTable
+from server.intents._pairs.terms import Terms
+from server.intents.declared._fields.references import ID_KEYS, values_at
+from server.intents.declared._fields.steady import steady, without_relative_times
+from server.intents.declared._fields.times import parse_time
+
+WHOLE: Final = "value"
+"""The label of an object that has no fields."""
+RECENT_S: Final = 300
+"""A time between this long before the proposal and now records activity, such as a worker's last poll."""
+_CLOCK_SKEW_S: Final = 60
+_DIGEST_CHARS: Final = 16
+_LABEL_DEPTH_MAX: Final = 3
+_MEASURE_LINE: Final = re.compile(r"(?m)^[-* ]{0,4}(\w[\w ]{0,30})\*{0,2}:\*{0,2} +(-?\d[\d.:TZ+ -]{0,40})$")
+"""A line of a report, such as `Urgency: 8.21`."""
+
+
+def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
+    """Return an object's values by labels such as `fields.summary`."""
+    is_all_content = bool(pair.item) and not values_at(item, ID_KEYS)  # a declared bare value, such as a Redis hash
+    if is_all_content:
+        members = item if isinstance(item, dict) else {WHOLE: item}
+        return {name: value for name, value in members.items() if name not in (*pair.ignore, *terms.unguarded)}
+    if isinstance(item, str):
+        members = _split_measures(without_relative_times(item))
+    elif isinstance(item, dict):
+        members = steady(item, pair.ignore, by_id=False)
+    else:
+        members = {WHOLE: steady(item, pair.ignore, by_id=False)}
+    return dict(_labelled(_without_unguarded(members, "", terms)))
+
+
+def _split_measures(text: str) -> dict[str, Any]:
+    """Take the numbers and times out of a report, so that one which changes by itself can be told from the rest."""
+    measures: dict[str, Any] = {}
+
+    def take(line: re.Match[str]) -> str:
+        if line[1] in measures or line[1] == WHOLE:
+            return line[0]
+        measures[line[1]] = line[2].strip()
+        return line[1]
+
+    rest = _MEASURE_LINE.sub(take, text)
+    return {**measures, WHOLE: rest}
+
+
+def _without_unguarded(value: Any, path: str, terms: Terms) -> Any:
+    if isinstance(value, list):
+        return [_without_unguarded(each, f"{path}[]", terms) for each in value]
+    if not isinstance(value, dict):
+        return "recent" if _is_recent_activity(value, terms) else value
+    kept = {}
+    for name, member in value.items():
+        member_path = _path_of(path, name)
+        if member_path not in terms.unguarded:
+            kept[name] = _without_unguarded(member, member_path, terms)
+    return kept
+
+
+def _is_recent_activity(value: Any, terms: Terms) -> bool:
+    moment = parse_time(value)
+    if moment is None or moment.tzinfo is None:
+        return False
+    is_chosen_by_person = moment.minute % 5 == 0 and not moment.second and not moment.microsecond
+    if is_chosen_by_person:
+        return False
+    return terms.accepted_at_ms / 1000 - RECENT_S <= moment.timestamp() <= time.time() + _CLOCK_SKEW_S
+
+
+def _labelled(members: Mapping[str, Any], path: str = "", depth: int = 1) -> Iterator[tuple[str, Any]]:
+    # A name with a dot could give two values one label, and one of them would go unguarded.
+    can_open = depth < _LABEL_DEPTH_MAX and not any("." in name for name in members)
+    for name, member in members.items():
+        if can_open and isinstance(member, dict):
+            yield from _labelled(member, _path_of(path, name), depth + 1)
+        else:
+            yield _path_of(path, name), member
+
+
+def _path_of(parent: str, name: str) -> str:
+    return f"{parent}.{name}" if parent else name
+
+
+def self_changing(first: Any, second: Any, path: str = "") -> Iterator[str]:
+    """Yield the paths of the numbers and times that differ between two readings that were made one after the other."""
+    if isinstance(first, dict) and isinstance(second, dict):
+        for name in first.keys() & second.keys():
+            yield from self_changing(first[name], second[name], _path_of(path, name))
+    elif isinstance(first, list) and isinstance(second, list) and len(first) == len(second):
+        for one, other in zip(first, second, strict=True):
+            yield from self_changing(one, other, f"{path}[]")
+    elif first != second and _is_measure(first) and _is_measure(second) and not path.endswith("[]"):
+        yield path
+
+
+def _is_measure(value: Any) -> bool:
+    if isinstance(value, str):
+        return parse_time(value) is not None or re.fullmatch(r"-?[\d.]+", value) is not None
+    return type(value) in (int, float)
+
+
+def value_digest(label: str, value: Any) -> str:
+    """Return the short digest that a page signs for one value."""
+    return Reading.of([label, value]).digest[:_DIGEST_CHARS]
+
+
+def changed_labels(values: Mapping[str, Any], signed: Collection[str]) -> list[str]:
+    """Return the labels of the values that the page did not have. A value that is gone has no label any more."""
+    return sorted(label for label, value in values.items() if value_digest(label, value) not in signed)

@@ -1,0 +1,63 @@
+"""Decides, from the readings for a page, what the guard of its call will compare."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from execution.api.redaction import contains_secret, secrets_of
+from execution.core._calls.waivers import waived_result
+from server.intents._pairs.call import as_declared_type
+from server.intents._pairs.guard import WHOLE, changed_labels, self_changing, whole_values
+from server.intents._pairs.state import ObjectState
+from server.intents._pairs.terms import Terms
+from server.intents.declared.operations import DeclaredContext
+
+
+def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredContext) -> Terms:
+    """`second` is another reading of an object that is guarded as a whole."""
+    terms = replace(renewed_terms(state, ctx), is_whole=state.needs_whole_guard, is_part=state.match.is_part)
+    if not terms.is_whole:
+        return terms
+    pair = state.call.pair
+    waived = _waived(state, terms)
+    unguarded = set(waived)
+    if second is not None and (second.ids, second.name) == (state.ids, state.name):
+        unguarded.update(self_changing(whole_values(pair, state.item, terms), whole_values(pair, second.item, terms)))
+    return replace(terms, unguarded=tuple(sorted(unguarded - {WHOLE})), is_waived=bool(waived))
+
+
+def renewed_terms(state: ObjectState, ctx: DeclaredContext) -> Terms:
+    """Return the call's terms with the values of this reading. In a plan, earlier calls may have changed them."""
+    return replace(
+        state.call.terms,
+        identity=state.identity,
+        list_length=state.list_length,
+        conditions=_conditions(state, ctx),
+    )
+
+
+def _conditions(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
+    call = state.call
+    conditions = {}
+    for name in call.pair.condition:
+        value = state.declared_values.get(name)
+        if value is None or call.value_at(name) is not None:
+            continue
+        if contains_secret({name: value}, secrets_of(ctx.settings)):  # it would be signed, and then sent, as a mask
+            continue
+        conditions[name] = as_declared_type(value, call.types_at(tuple(name.split("."))))
+    return conditions
+
+
+def _waived(state: ObjectState, terms: Terms) -> list[str]:
+    """Return what has changed since the page before, if the approver has asked not to guard that."""
+    outdated = waived_result()
+    if outdated is None:
+        return []
+    earlier = Terms.signed_in(outdated)
+    if not earlier.is_whole or earlier.identity != terms.identity:
+        return []
+    values = whole_values(state.call.pair, state.item, earlier)
+    changed = {*earlier.unguarded, *changed_labels(values, earlier.digests)}
+    return sorted(changed - {WHOLE, *state.written_values})

@@ -1,0 +1,148 @@
+"""Says what the readings before and after a paired write show. "Verified" needs the whole page, and no other loss."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any
+
+from execution.api._deleted_copy import deleted_copy
+from execution.api.redaction import mask_secrets, secrets_of
+from execution.core._calls.read_back import (
+    ALSO_LOST,
+    DIFFERS,
+    LOST,
+    NOTICE,
+    READ_BACK,
+    REMARK,
+    SHOWN_OTHERWISE,
+    STORED,
+)
+from execution.core._calls.readings import CURRENT, Readings
+from server.intents._pairs.call import PairedCall
+from server.intents._pairs.restore import listed
+from server.intents._pairs.side_effects import SideEffects, has_gained_content, side_effects
+from server.intents._pairs.state import OBJECT, ObjectState
+from server.intents.declared._fields.references import is_empty
+from server.intents.declared._renames import RENAMED
+from server.intents.declared._stored_values import is_withheld, stored_text
+from server.intents.declared.operations import DeclaredContext
+
+
+@dataclass(frozen=True)
+class ReadBack:
+    """The readings around one write. `is_exact` means that the read is known to show what is stored."""
+
+    call: PairedCall
+    before: Readings
+    after: Readings
+    is_exact: bool = False
+
+    @cached_property
+    def earlier(self) -> ObjectState | None:
+        return _whole_state(self.call, self.before)
+
+    @cached_property
+    def now(self) -> ObjectState | None:
+        return _whole_state(self.call, self.after)
+
+    @property
+    def shows_write(self) -> bool:
+        now = self.now
+        if now is None or self._vanished():
+            return False
+        if now.shows_write:
+            return True
+        if now.is_part and not now.is_other_object and self.earlier is not None:
+            return has_gained_content(self.earlier, now)
+        return False
+
+    def differences(self, ctx: DeclaredContext) -> dict[str, str]:
+        """Return the fields of the step's result. With READ_BACK or NOTICE, the write is not verified."""
+        now = self.now
+        if now is None:
+            return {}
+        noun = self.call.pair.noun
+        if now.is_other_object:
+            return {NOTICE: f"The server now shows another {noun} at this address, so Remit could not read it back."}
+        if now.is_deletion:
+            return {} if now.shows_write else {NOTICE: f"The server still showed the {noun} afterwards."}
+        if now.item is None:
+            return {} if self.before[CURRENT].is_absent else {NOTICE: f"{RENAMED} Remit cannot undo this."}
+        found = self._about_written_fields(now, ctx)
+        self._add_side_effects(found, ctx)
+        secrets = secrets_of(ctx.settings)
+        for sentence in found.keys() & {NOTICE, REMARK}:
+            found[sentence] = mask_secrets(found[sentence], secrets)
+        return found
+
+    def _about_written_fields(self, now: ObjectState, ctx: DeclaredContext) -> dict[str, str]:
+        differing = [each for each in now.compared if not each.shows_sent]
+        stored = {each.label: each.before for each in differing if not is_withheld(each.label, each.sent, each.stored)}
+        stored |= dict.fromkeys(self._vanished())
+        stored |= self._kept_by_merge(now)
+        if stored:
+            finding = DIFFERS if self.is_exact else SHOWN_OTHERWISE
+            return {READ_BACK: finding, STORED: stored_text(stored, secrets_of(ctx.settings))}
+        if unchecked := [*now.unchecked, *(each.label for each in differing)]:
+            return {NOTICE: f"Remit could not read back {listed(unchecked)}."}
+        if now.is_part:
+            return {NOTICE: "Remit could not predict the result of this call, so it could not check it."}
+        return {}
+
+    def _vanished(self) -> list[str]:
+        """Return the fields that the read had, and lacks although they were given a value."""
+        if self.earlier is None or self.now is None:
+            return []
+        unread = self.now.match.unread
+        return [each.label for each in self.earlier.compared if not is_empty(unread.get(each.path))]
+
+    def _kept_by_merge(self, now: ObjectState) -> dict[str, Any]:
+        """Return the fields that still have members which the page showed as removed."""
+        if self.earlier is None:
+            return {}
+        removed = {each.label: each.removed_members for each in self.earlier.compared}
+        kept = {}
+        for each in now.compared:
+            earlier_members = removed.get(each.label, {})
+            if any(earlier_members.get(path) == value for path, value in each.removed_members.items()):
+                kept[each.label] = each.stored
+        return kept
+
+    def side_effects(self) -> SideEffects | None:
+        """Return None if the whole object was not saved, for example because it is too large."""
+        earlier = self.earlier
+        now = self.now
+        if earlier is None or now is None or OBJECT not in self.before or self.before[OBJECT].missing:
+            return None
+        if earlier.item is None or now.item is None:
+            return SideEffects()
+        return side_effects(earlier, now)
+
+    def _add_side_effects(self, found: dict[str, str], ctx: DeclaredContext) -> None:
+        effects = self.side_effects()
+        if effects is None:
+            if OBJECT in self.before:  # release 0.8.0 did not save the whole object
+                found.setdefault(NOTICE, f"Remit could not compare the rest of the {self.call.pair.noun}.")
+            return
+        assert self.earlier is not None
+        if self.earlier.is_part:  # its page showed no result, so a removal may be what was asked for
+            if effects.changed:
+                found[REMARK] = f"After the call, {listed(effects.changed)} had changed."
+            return
+        if others := [label for label in effects.changed if label not in effects.lost]:
+            found[REMARK] = f"Besides what was approved, {listed(others)} changed."
+        if effects.lost:
+            loss = f"The server emptied {listed(effects.lost)}, or dropped members there. No undo puts that back."
+            found[NOTICE] = f"{loss} {found.get(NOTICE, '')}".rstrip()
+            found[LOST] = stored_text(effects.lost, secrets_of(ctx.settings))
+            found.setdefault(READ_BACK, ALSO_LOST)
+            found.update(deleted_copy(ctx, self.earlier.item))
+
+
+def _whole_state(call: PairedCall, readings: Readings) -> ObjectState | None:
+    state = ObjectState.of(call, readings[CURRENT])
+    whole = readings[OBJECT].value if OBJECT in readings else None
+    if state is None or whole is None:
+        return state
+    return replace(state, item=whole)

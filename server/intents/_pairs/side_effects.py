@@ -1,0 +1,147 @@
+"""Compares the whole object before and after an update, to find what changed beyond its page."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from server.intents._pairs.guard import WHOLE
+from server.intents._pairs.state import ObjectState
+from server.intents.declared._fields.references import identity_of, is_empty
+from server.intents.declared._fields.steady import steady
+from server.intents.declared._fields.times import parse_time
+from server.intents.declared._fields.values import WrittenField
+
+_KEYWORD: Final = re.compile(r"\S{1,40}( \S{1,20}){0,2}")
+_EVIDENCE_CHARS_MIN: Final = 3
+
+
+@dataclass
+class SideEffects:
+    """`changed` names all other fields that differ. `lost` has the earlier values of those that lost data."""
+
+    changed: list[str] = field(default_factory=list)
+    lost: dict[str, Any] = field(default_factory=dict)
+
+
+def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
+    """Both states must have the whole object."""
+    found = SideEffects()
+    written = [*earlier.match.fields, *now.match.fields]
+    if not all(each.sources for each in written):  # the write replaces all that the read shows
+        return found
+    ignored = [*earlier.call.pair.ignore]
+    before = _other_fields(earlier.item, written, ignored)
+    after = _other_fields(now.item, written, ignored)
+    judge = _LossJudge(earlier)
+    for label in sorted(before.keys() | after.keys()):
+        if before.get(label) == after.get(label) or label in earlier.call.terms.unguarded:
+            continue
+        found.changed.append(label)
+        if judge.is_loss(before.get(label), after.get(label)):
+            found.lost[label] = before[label]
+    return found
+
+
+def _other_fields(item: Any, written: list[WrittenField], ignored: list[str]) -> dict[str, Any]:
+    """Return the fields that the call does not set. Those of a group such as `fields` count one by one."""
+    if not isinstance(item, dict):
+        return {WHOLE: steady(item, ignored, by_id=False)}
+    others = steady(item, ignored, by_id=False)
+    own_labels = {each.label for each in written}
+    for source in {name for each in written for name in each.sources}:
+        group = others.pop(source, None)
+        is_group = isinstance(item.get(source), dict) and not own_labels.isdisjoint(item[source])
+        if is_group and source not in own_labels and isinstance(group, dict):
+            others |= {f"{source}.{name}": value for name, value in group.items() if name not in own_labels}
+    return others
+
+
+class _LossJudge:
+    """Tells lost data from what follows from the write itself."""
+
+    def __init__(self, earlier: ObjectState) -> None:
+        changed = [each for each in earlier.match.fields if not each.shows_sent]
+        self._is_transition = any(map(_is_transition, changed))
+        self._replaced = {str(leaf) for each in changed for leaf in leaves(each.stored) if isinstance(leaf, str)}
+        self._has_cleared_text = any(isinstance(each.stored, str) and is_empty(each.sent) for each in changed)
+
+    def is_loss(self, before: Any, after: Any) -> bool:
+        if is_empty(before) or isinstance(before, bool):
+            return False
+        if isinstance(before, list):
+            return any(not self._mirrors_write(each) for each in _dropped_members(before, after))
+        if isinstance(before, dict) and (isinstance(after, dict) or identity_of(before) is None):
+            if isinstance(after, dict) and identity_of(before) != identity_of(after):
+                return False  # it refers to another object now
+            members = after if isinstance(after, dict) else {}
+            return any(self.is_loss(value, members.get(name)) for name, value in before.items())
+        if not is_empty(after) or self._mirrors_write(before):
+            return False
+        # Reopening a ticket clears its resolution, and who closed it when.
+        is_keyword = not isinstance(before, str) or _KEYWORD.fullmatch(before) is not None
+        return not (self._is_transition and is_keyword)
+
+    def _mirrors_write(self, value: Any) -> bool:
+        """Whether it only repeated a value that the call replaces, as `assignee` repeats the first of `assignees`."""
+        texts = [leaf for leaf in leaves(value) if isinstance(leaf, str)]
+        if any(text in self._replaced for text in texts):
+            return True
+        return self._has_cleared_text and any(old in text for text in texts for old in self._replaced if old)
+
+
+def _is_transition(written: WrittenField) -> bool:
+    """Whether the call moves the object to another state or time, as opposed to editing a text."""
+    sent = written.sent
+    if isinstance(sent, bool) or parse_time(sent) is not None or written.is_keyword:
+        return True
+    values = (sent, written.stored)
+    return all(isinstance(each, str) and re.fullmatch(r"[a-z_-]{2,30}|[A-Z_]{2,30}", each) for each in values)
+
+
+def _dropped_members(before: list[Any], after: Any) -> list[Any]:
+    remaining = after if isinstance(after, list) else []
+    identities = [identity_of(each) for each in remaining]
+    dropped = []
+    for member in before:
+        if member in remaining:
+            continue
+        identity = identity_of(member)
+        if identity is not None and identity in identities:
+            continue
+        may_be_edited = identity is None and isinstance(member, dict | list) and len(remaining) >= len(before)
+        if not may_be_edited:
+            dropped.append(member)
+    return dropped
+
+
+def leaves(value: Any) -> Iterator[Any]:
+    """Yield the texts, numbers and booleans in a JSON value."""
+    if isinstance(value, dict):
+        value = list(value.values())
+    if isinstance(value, list):
+        for member in value:
+            yield from leaves(member)
+    elif value is not None:
+        yield value
+
+
+def has_gained_content(earlier: ObjectState, now: ObjectState) -> bool:
+    """Whether the object now has a value that the call sent, and that it lacked before."""
+    before = list(leaves(earlier.item))
+    after = list(leaves(now.item))
+    for argument in earlier.unread.values():
+        for sent in leaves(argument):
+            is_text = isinstance(sent, str) and len(sent.strip()) >= _EVIDENCE_CHARS_MIN
+            is_cell = type(sent) in (int, float) and isinstance(argument, dict | list)
+            if (is_text or is_cell) and _contains(after, sent) and not _contains(before, sent):
+                return True
+    return False
+
+
+def _contains(values: list[Any], sent: Any) -> bool:
+    if isinstance(sent, str):
+        return any(isinstance(each, str) and sent.strip() in each for each in values)
+    return any(type(each) in (int, float) and each == sent for each in values)

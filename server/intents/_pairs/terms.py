@@ -1,0 +1,58 @@
+"""What a page has promised about the guard of its call. It is signed with the diff, and every later read follows it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from execution.core._calls.check_fields import GUARD_FIELD, KEPT_FIELD
+
+
+@dataclass(frozen=True, kw_only=True)
+class Terms:
+    """Before there is a page, only `accepted_at_ms` is known.
+
+    is_former: release 0.8.0 made the page, so the call is guarded as that release guarded it.
+    is_whole: the whole object is guarded, and not only the fields that the call sets.
+    is_part: the arguments say where in a text the content goes. None until there is a page.
+    unguarded: the paths of values that may change, such as `stats.polled_at`.
+    is_waived: the approver has asked to leave some of those out.
+    identity: the digest of the object's lasting IDs, or empty if it has none.
+    list_length: how many members the list had in which the object was found.
+    conditions: the arguments that Remit adds to the write, by their paths.
+    digests: one for each guarded value. They tell which values have changed.
+    """
+
+    accepted_at_ms: int = 0
+    is_former: bool = False
+    is_whole: bool = False
+    is_part: bool | None = None
+    unguarded: tuple[str, ...] = ()
+    is_waived: bool = False
+    identity: str = ""
+    list_length: int = 0
+    conditions: Mapping[str, Any] = field(default_factory=dict)
+    digests: frozenset[str] = frozenset()
+
+    @staticmethod
+    def signed_in(result: Mapping[str, Any]) -> Terms:
+        """Return the terms in the result of a check."""
+        digests = frozenset(result.get(KEPT_FIELD, "").split())
+        return Terms.from_document(result.get(GUARD_FIELD), digests)
+
+    @staticmethod
+    def from_document(document: Mapping[str, Any] | None, digests: frozenset[str] = frozenset()) -> Terms:
+        """Release 0.8.0 stored no terms."""
+        if document is None:
+            return Terms(is_former=True)
+        values = dict(document)
+        values["unguarded"] = tuple(document["unguarded"])
+        return Terms(**values, digests=digests)
+
+    def to_document(self) -> dict[str, Any]:
+        document = asdict(self)
+        document["unguarded"] = list(self.unguarded)
+        del document["is_former"]
+        del document["digests"]  # they have their own field, which plans compare
+        return document

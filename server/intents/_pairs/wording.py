@@ -1,0 +1,111 @@
+"""The sentences on the page of a paired write that say what Remit has not seen or cannot promise."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Final
+
+from execution.text._lost_text import describe_loss
+from execution.views.titles import shorten_title
+from server.intents._pairs.planned import EarlierCalls
+from server.intents._pairs.restore import listed
+from server.intents._pairs.state import ObjectState
+
+_VALUE_CHARS_MAX: Final = 100
+_WHOLE_TEXT: Final = (
+    "Remit takes the read's whole response for the stored text. If the server adds lines of its own, such as a "
+    "heading, the diff shows them as removed, and there will be no undo."
+)
+_SERVERS_VERSION: Final = (
+    "The diff is against the server's version of the text. Anything that its read leaves out is replaced unseen."
+)
+
+
+def warnings(state: ObjectState) -> Iterator[str]:
+    """Yield what the call may destroy unseen. No rule approves such a call."""
+    call = state.call
+    noun = call.pair.noun
+    if state.item is None:
+        return
+    if state.is_deletion and (options := call.unexplained_options(state.item)):
+        yield f"Remit does not know what {listed(options)} does. The call may delete something other than this {noun}."
+    for name, lost in call.losses.items():
+        yield f"Replacing {listed([name])} loses what the server's read does not show: {lost.rstrip('.')}."
+    if call.terms.is_waived:
+        yield f"As an approver asked, Remit does not guard {listed(call.terms.unguarded)}. An edit there may be lost."
+    if state.is_part and call.pair.confirmed:  # whoever signed a rule for this pair has counted on its undo
+        yield "Remit cannot show or put back what this call replaces."
+
+
+def cautions(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
+    """Yield phrases about what is unusual in the diff."""
+    if state.is_part:
+        yield f"Remit cannot show which part of the {state.call.pair.noun} this changes"
+    elif state.unread and state.item is not None:
+        names = listed(path[-1] for path in state.unread)
+        yield f"the server's read does not show {names}, so the call may do more or other things than this diff shows"
+    for each in state.compared:
+        before = earlier.before.get(each.label)
+        after = each.after
+        if isinstance(before, str) and isinstance(after, str) and not each.label.endswith("base64"):
+            if loss := describe_loss(before, after):
+                yield f"in {listed([each.label])}, it {loss}"
+        elif isinstance(before, list) and isinstance(after, list):
+            kept = set(map(str, after))
+            if lost := sum(str(member) not in kept for member in before if not isinstance(member, dict)):
+                yield f"it removes {lost:,} of {len(before):,} from {listed([each.label])}"
+
+
+def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
+    """Yield sentences about what is shown and guarded."""
+    yield from _notes_on_diff(state, earlier)
+    terms = state.call.terms
+    if terms.unguarded and not terms.is_waived:
+        yield f"Remit does not guard {listed(terms.unguarded)}, which changed between two of its reads."
+    yield from declared_values(state)
+    if earlier.loose:
+        names = listed(sorted(earlier.loose))
+        yield f"Earlier calls of the plan may change {names}. Remit looks for others' edits there when the plan starts."
+
+
+def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
+    noun = state.call.pair.noun
+    if state.item is None and not earlier.before:
+        yield f"The server shows no such {noun} now."
+    elif state.is_deletion or state.is_part:
+        yield (
+            f"This is the {noun} as the server shows it. Any other content was not read: it is not shown or saved, "
+            "and an edit of it does not stop the call."
+        )
+    elif _guesses_whole_text(state):
+        yield _WHOLE_TEXT
+    elif _replaces_unconfirmed_text(state):
+        yield _SERVERS_VERSION
+    if may_merge := [each.label for each in state.compared if each.removed_members]:
+        yield f"The diff removes the members of {listed(may_merge)} that the call omits. Some servers keep them."
+
+
+def declared_values(state: ObjectState) -> Iterator[str]:
+    """Yield a sentence for each value of the pair's `guard` and `condition`."""
+    for label, value in state.declared_values.items():
+        shown = shorten_title(json.dumps(value, ensure_ascii=False), _VALUE_CHARS_MAX)
+        if label in state.call.terms.conditions:
+            yield f"Remit sends {listed([label])} = {shown}, so that the server refuses the call if that has changed."
+        else:
+            yield f"The call runs only while {listed([label])} is {shown}."
+
+
+def _guesses_whole_text(state: ObjectState) -> bool:
+    """Only the read after the write can show whether a text is stored as it is read."""
+    pair = state.call.pair
+    if pair.confirmed or pair.item or not isinstance(state.item, str):
+        return False
+    return any(each.stored == state.item for each in state.match.fields)
+
+
+def _replaces_unconfirmed_text(state: ObjectState) -> bool:
+    """An MCP server often cleans up or converts a text for its model."""
+    if state.call.pair.confirmed or state.call.method:
+        return False
+    return any(isinstance(each.stored, str) and len(each.stored.split()) > 1 for each in state.match.fields)

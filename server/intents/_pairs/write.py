@@ -1,0 +1,67 @@
+"""The last steps before a paired write is built: checking the object that it names, and adding its conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+from execution.api.redaction import mask_secrets, secrets_of
+from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.request import Prepared
+from server.intents._pairs.call import PairedCall, with_value
+from server.intents._pairs.guard import changed_labels, value_digest
+from server.intents._pairs.responses import NotShown
+from server.intents._pairs.restore import listed
+from server.intents._pairs.state import IDS_LABEL, NAME_LABEL, ObjectState
+from server.intents._pairs.watch import PairWatch, not_readable
+from server.intents.declared._watch import CHANGED
+from server.intents.declared.operations import DeclaredContext
+
+Prepare = Callable[[DeclaredContext], Awaitable[Prepared]]
+
+
+async def prepare_write(watch: PairWatch, prepare: Prepare, ctx: DeclaredContext) -> Prepared:
+    """Wraps the step's own `prepare`. Raises Unprepared."""
+    call = watch.call_of(ctx)
+    if call is None:
+        return await prepare(ctx)
+    is_only_named = call.pair.action == "parent" and bool(call.terms.digests)
+    if is_only_named and not ctx.is_resend:  # a lost write may have changed the object
+        await _require_same_object(watch, call, ctx)
+    arguments = ctx.args.arguments
+    for path, value in call.terms.conditions.items():
+        arguments = with_value(arguments, tuple(path.split(".")), value)
+    return await prepare(replace(ctx, args=ctx.args.model_copy(update={"arguments": arguments})))
+
+
+async def _require_same_object(watch: PairWatch, call: PairedCall, ctx: DeclaredContext) -> None:
+    try:
+        state, _ = await watch.fetch_patiently(call, ctx)
+    except NotShown as error:
+        raise not_readable(error) from None
+    present = {value_digest(label, value) for label, value in state.guarded_with_name.items()}
+    if state.item is None or not call.terms.digests <= present:
+        raise changed_since_page(state, ctx)
+
+
+def changed_since_page(state: ObjectState, ctx: DeclaredContext) -> Unprepared:
+    """Return the error that stops a write, with a message that names what has changed."""
+    message = mask_secrets(_describe_change(state), secrets_of(ctx.settings))
+    return Unprepared(FailureClass.BUSINESS, CHANGED, message=message)
+
+
+def _describe_change(state: ObjectState) -> str:
+    noun = state.call.pair.noun
+    if state.item is None:
+        return f"The {noun} no longer exists."
+    changed = changed_labels(state.guarded_with_name, state.call.terms.digests)
+    if IDS_LABEL in changed:
+        return f"This address now leads to another {noun}: {state.name}."
+    if NAME_LABEL in changed:
+        return f"The {noun} at this address is now called {state.name}, so it may be another one."
+    if not changed:
+        return f"A value was removed from the {noun}."
+    named = f"What has changed: {listed(changed)}."
+    if not state.call.terms.is_whole:
+        return named
+    return f"{named} If that changes by itself, the approver of a new proposal can choose not to guard it."
