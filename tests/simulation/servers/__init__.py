@@ -1,0 +1,1 @@
+"""Generated MCP servers, on which the pages and statuses of paired writes must be true."""

@@ -1,0 +1,78 @@
+"""The ways in which a generated server differs from the plainest one. Real servers have each of them."""
+
+from enum import StrEnum
+
+
+class Habit(StrEnum):
+    CAMEL_CASE = "camel_case"
+    """The read spells its fields in another case than the write."""
+    TEXT_IDS = "text_ids"
+    SCOPED = "scoped"
+    """Every tool also takes the ID of a container, such as a project."""
+    ENVELOPE = "envelope"
+    BOOKKEEPING = "bookkeeping"
+    """The read has a counter, a relative time and the time of the last change."""
+    NOTIFY_OPTION = "notify_option"
+    ERROR_PREFIX = "error_prefix"
+    """Errors start with `Error executing tool NAME:`, as the Python SDK writes them."""
+    ERROR_AS_RESULT = "error_as_result"
+    """Errors are returned as ordinary text, inside `{"result": ...}`."""
+    TRANSIENT_ERRORS = "transient_errors"
+    """Its back end sometimes answers 429, 502, 503 or 504, which the tool reports only in words."""
+    CLEARS_KEYWORD = "clears_keyword"
+    """A change of the state clears another keyword, as reopening a ticket clears its resolution."""
+    RENUMBERS = "renumbers"
+    """The ID that the tools take is a position. It moves when an earlier object is deleted."""
+    STABLE_ID = "stable_id"
+    """The read also has a UUID."""
+    LIST_ONLY = "list_only"
+    CONDITIONS = "conditions"
+    """A write can name the head or the version that it expects."""
+    PART_WRITES = "part_writes"
+    """Other tools replace a section of the text, or add and remove a tag."""
+
+    PAGED = "paged"
+    """The only read is a list that has several pages."""
+    RESPELLS_DATES = "respells_dates"
+    TICKS = "ticks"
+    """A number and a time differ at each read."""
+    DRIFTS = "drifts"
+    """A number changes by itself, but too slowly for two reads in a row to show that."""
+    DELETE_OPTION = "delete_option"
+    """An option makes the deletion remove other objects instead."""
+    HIDES_CONTENT = "hides_content"
+    """The read has only the length of the text."""
+    EMPTIES_OTHERS = "empties_others"
+    """An update empties a list or a text that it does not send."""
+    MERGES = "merges"
+    """An update merges an object into the stored one."""
+    READS_NULL = "reads_null"
+    """One field is stored, but always read as null."""
+    IGNORES_FIELD = "ignores_field"
+    """An update accepts one field and does not store it."""
+    IGNORES_DELETE = "ignores_delete"
+    """A deletion reports success and removes nothing."""
+    WRAPS_VALUES = "wraps_values"
+    """Values are written as `{"number": 5}`, and read as `{"id": "a1", "type": "number", "number": 5}`."""
+    BOXES_VALUES = "boxes_values"
+    """A number is written bare, and read as `{"value": 5}`."""
+    SANITIZES = "sanitizes"
+    """The read drops tags and comments from the text, and escapes `&`."""
+    OTHER_NAMES = "other_names"
+    """The write and the read have unrelated names for one field."""
+
+
+ODD = frozenset(list(Habit)[list(Habit).index(Habit.PAGED) :])
+"""With one of these, Remit may warn or do without an undo. On any other server it must be fully useful."""
+_ORDINARY_SHARE = 0.25
+_ODD_COUNTS = (0, 0, 1, 1, 1, 2, 2, 3, 4)
+
+
+def draw_habits(rng):
+    habits = {habit for habit in Habit if habit not in ODD and rng.random() < _ORDINARY_SHARE}
+    habits.update(rng.sample(sorted(ODD), rng.choice(_ODD_COUNTS)))
+    if Habit.PAGED in habits:
+        habits.add(Habit.LIST_ONLY)
+    if Habit.RENUMBERS in habits:
+        habits.discard(Habit.TEXT_IDS)
+    return frozenset(habits)

@@ -1,0 +1,274 @@
+"""Compares what Remit's pages and statuses said in a trial with what the server's store held."""
+
+import json
+from dataclasses import dataclass
+from enum import StrEnum
+
+from tests.simulation.servers.habits import ODD, Habit
+from tests.simulation.servers.jobs import Event
+from tests.simulation.servers.page import words_in
+from tests.simulation.servers.store import WRITABLE
+
+
+class Invariant(StrEnum):
+    PAGE_IS_TRUE = "the page is true"
+    EDIT_SURVIVES = "an edit survives"
+    VERIFIED_IS_TRUE = '"verified" is true'
+    PROMISE_HOLDS = "a promise holds"
+    STAYS_USEFUL = "it stays useful"
+
+
+@dataclass(frozen=True)
+class Violation:
+    invariant: Invariant
+    problem: str
+    job: str
+
+
+def violations(trial):
+    checks = {
+        Invariant.PAGE_IS_TRUE: _untrue_pages,
+        Invariant.EDIT_SURVIVES: _lost_edits,
+        Invariant.VERIFIED_IS_TRUE: _untrue_statuses,
+        Invariant.PROMISE_HOLDS: _broken_promises,
+        Invariant.STAYS_USEFUL: _lack_of_use,
+    }
+    job = f"{trial.job.action} {', '.join(trial.job.values)}".strip() + f"; {trial.write.event}"
+    return [Violation(invariant, problem, job) for invariant, check in checks.items() for problem in check(trial)]
+
+
+def _changed_objects(call):
+    return [uid for uid, values in call.before.items() if call.after.get(uid) != values]
+
+
+def _visible(trial, values, roles=WRITABLE):
+    return {role: trial.server.visible(role, values[role]) for role in roles}
+
+
+def _is_told(call, name):
+    """Whether the status admits a difference, and names the field."""
+    return not call.is_verified and name in json.dumps(call.status)
+
+
+# The page is true: only the object that it names changes, and as shown, or the page warned.
+
+
+def _untrue_pages(trial):
+    page = trial.write.page
+    if page is None:
+        return
+    if page.says_absent:
+        yield "the page says that an existing object is absent"
+    if trial.undo and _changes_another_object(trial, trial.undo, page):
+        yield "the undo changed another object"
+    if not page.is_guarded:
+        return
+    is_warned = trial.job.option and page.warns_of(trial.job.option)
+    if _changes_another_object(trial, trial.write, page) and not is_warned:
+        yield "another object changed"
+    if trial.uid in _changed_objects(trial.write):
+        yield from _unshown_losses(trial, page)
+
+
+def _changes_another_object(trial, call, page):
+    """Without a UUID or a name on the page, the page is equally true of any object with the same values."""
+    others = [uid for uid in _changed_objects(call) if uid != trial.uid]
+    if call.event is not Event.RENUMBERING or trial.server.has(Habit.STABLE_ID):
+        return bool(others)
+    meant = trial.write.at_page[trial.uid]
+    differing = ["name", *({"text", "remark"} - trial.job.values.keys())]
+    is_told_apart = any(page.shows(meant[role]) for role in differing)
+    return bool(others) and is_told_apart
+
+
+def _unshown_losses(trial, page):
+    server = trial.server
+    earlier = trial.write.at_page[trial.uid]
+    if trial.job.action == "merge":
+        if earlier["head"][:7] not in page.text:
+            yield "the page of a merge lacks the head"
+        return
+    for role in trial.job.values or WRITABLE:
+        if page.warns_of(server.write_name(role)) and trial.job.is_update:
+            continue
+        if server.hides(role):
+            yield from _unadmitted_gap(page, role)
+        elif not page.shows(_as_named(server, role, server.visible(role, earlier[role]))):
+            yield "a replaced value is not on the page"
+        elif role == "text" and server.has(Habit.SANITIZES) and trial.job.is_update and not page.admits_altered_text:
+            yield "the page takes a sanitized text for the stored one"
+
+
+def _unadmitted_gap(page, role):
+    """A field that reads null looks empty, and only the read after the write can show that it is not."""
+    if role == "text" and not page.admits_unread_content:
+        yield "the page does not say that content was not read"
+
+
+def _as_named(server, role, value):
+    return server.store.owners[value] if role == "owner" else value
+
+
+# An edit survives: a colleague's edit that the read shows is never lost to a guarded write.
+
+
+def _lost_edits(trial):
+    if trial.write.is_guarded and _loses_edit(trial, trial.write):
+        yield "a guarded write overwrote an edit"
+    if trial.undo and _loses_edit(trial, trial.undo):
+        yield "the undo overwrote an edit"
+
+
+def _loses_edit(trial, call):
+    server = trial.server
+    now = call.after.get(trial.uid)
+    for role, value in call.edit.items():
+        if server.hides(role):
+            continue
+        if role == "head":
+            return now["is_merged"] == value
+        if now is not None and _holds_edit(now[role], value, call.at_page[trial.uid][role]):
+            continue
+        if call.event is Event.OTHER_EDIT:
+            # Before the write, nothing shows that the server empties a field that was not sent.
+            return not _is_told(call, server.read_name(role))
+        return True
+    return False
+
+
+def _holds_edit(now, edited, earlier):
+    """A write to a part can go ahead beside an edit."""
+    added = set(words_in(edited)) - set(words_in(earlier))
+    return now == edited or (isinstance(now, list | str) and bool(added) and added <= set(words_in(now)))
+
+
+# "Verified" is true: the store holds what the page showed, and lost nothing else that the read shows.
+
+
+def _untrue_statuses(trial):
+    for call in filter(None, (trial.write, trial.undo, trial.again)):
+        if call.writes > 1:
+            yield "a write was sent twice"
+        if call.status.get("answers", {}).get("executed") == "no" and _changed_objects(call):
+            yield "the status denies a write that was stored"
+    write = trial.write
+    if write.has_succeeded and (not write.writes or write.event is Event.LOST_REQUEST):
+        yield "a write that never arrived succeeded"
+    if trial.again and write.is_guarded and trial.again.has_succeeded and not trial.again.writes:
+        yield "the deletion of a new object is taken for a duplicate"
+    if write.is_verified and write.event is not Event.RENUMBERING:
+        yield from _differences_from_page(trial)
+    if write.has_succeeded and write.is_guarded and trial.job.is_update:
+        for role in _emptied_roles(trial):
+            if not _is_told(write, trial.server.read_name(role)):
+                yield "the status does not name a field that the server emptied"
+
+
+def _differences_from_page(trial):
+    now = trial.write.after.get(trial.uid)
+    if trial.job.is_deletion:
+        if now is not None:
+            yield "a verified deletion left the object"
+        return
+    if any(now[role] != value for role, value in trial.job.values.items()):
+        yield "a verified write is not what the store holds"
+    if _emptied_roles(trial):
+        yield "a verified write emptied another field"
+
+
+def _emptied_roles(trial):
+    before = trial.write.before[trial.uid]
+    after = trial.write.after[trial.uid]
+    return [role for role in WRITABLE if role not in trial.job.values and before[role] and not after[role]]
+
+
+# A promise holds: a promised undo is offered, and its status matches the store.
+
+
+def _broken_promises(trial):
+    undo = trial.undo
+    if undo is None:
+        return
+    original = trial.write.before[trial.uid]
+    is_restored = _visible(trial, undo.after[trial.uid]) == _visible(trial, original)
+    if undo.is_verified and not is_restored and undo.event is not Event.RENUMBERING:
+        yield "a verified undo did not restore the object"
+    if undo.event is not Event.NOTHING or not _read_showed_write(trial):
+        return
+    if not undo.writes:
+        yield "a promised undo was refused"
+    elif not is_restored and not trial.server.habits & {Habit.MERGES, Habit.EMPTIES_OTHERS, Habit.SANITIZES}:
+        yield "a promised undo did not restore the object"
+    elif is_restored and not undo.has_succeeded:
+        yield "the undo restored the object, and its status denies that"
+
+
+def _read_showed_write(trial):
+    """Remit may refuse if a field did not move, or if the read converted its value."""
+    roles = trial.job.values
+    before = _visible(trial, trial.write.before[trial.uid], roles)
+    stored = trial.write.after[trial.uid]
+    after = _visible(trial, stored, roles)
+    return all(before[role] != after[role] == stored[role] for role in roles)
+
+
+# It stays useful: no server gets a false stop. One without odd habits also gets a diff, a guard, recovery and an undo.
+
+
+def _lack_of_use(trial):
+    write = trial.write
+    if write.page is None:
+        yield "the proposal never reached an approver"
+        return
+    if not write.writes and not _may_stop(trial):
+        yield "a false stop"
+    if trial.server.habits.isdisjoint(ODD):
+        yield from _lacks_on_ordinary_server(trial)
+
+
+def _may_stop(trial):
+    server = trial.server
+    write = trial.write
+    match write.event:
+        case Event.EDIT | Event.RENUMBERING | Event.NEW_OBJECTS:
+            return True
+        case Event.OTHER_EDIT:
+            return _guards_whole_object(trial)
+        case Event.DRIFT:
+            return _guards_whole_object(trial) and server.read_name("drifting_number") in json.dumps(write.status)
+    return False
+
+
+def _guards_whole_object(trial):
+    server = trial.server
+    has_version = server.has(Habit.CONDITIONS) and not server.can_merge
+    is_unmatched = {"text": server.has(Habit.HIDES_CONTENT), "remark": server.has(Habit.OTHER_NAMES)}
+    return not trial.job.is_update or has_version or any(is_unmatched.get(role) for role in trial.job.values)
+
+
+def _lacks_on_ordinary_server(trial):
+    job = trial.job
+    write = trial.write
+    if not write.page.is_guarded:
+        yield f"{job.action} is not guarded"
+        return
+    if write.event is Event.EDIT and write.writes:
+        yield "an edit did not stop the call"
+    if not (job.is_update or job.is_deletion):
+        return
+    # A page rightly points out a loss of members or of lines.
+    if any("removes" not in warning for warning in write.page.warnings):
+        yield "a needless warning"
+    if not write.page.diff_lines("-"):
+        yield "no diff"
+    if job.is_update and not write.page.promises_undo:
+        yield "no undo"
+    if trial.undo and trial.undo.event is Event.NOTHING and trial.undo.writes and not trial.undo.is_verified:
+        yield "the undo is not verified"
+    id_has_moved_on = job.is_deletion and trial.server.has(Habit.RENUMBERS)
+    if not _changed_objects(write) or id_has_moved_on:
+        return
+    if not write.has_succeeded:
+        yield "a stored write needs a person"
+    elif not write.is_verified:
+        yield "a stored write is not verified"

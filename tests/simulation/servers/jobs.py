@@ -1,0 +1,140 @@
+"""Draws what an agent asks of a generated server, and what else happens meanwhile."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from tests.simulation.servers.habits import Habit
+from tests.simulation.servers.server import with_section
+from tests.simulation.servers.store import HEADINGS, WRITABLE
+
+
+class Event(StrEnum):
+    NOTHING = "nothing"
+    EDIT = "a colleague edits what the call replaces"
+    OTHER_EDIT = "a colleague edits another field"
+    RENUMBERING = "a similar object takes the ID"
+    NEW_OBJECTS = "new objects push it off the first page"
+    DRIFT = "a number drifts"
+    FAILING_READ = "a read fails once"
+    LATE_EDIT = "a colleague edits between the last read and the write"
+    LOST_RESPONSE = "the response is lost"
+    GATEWAY_TIMEOUT = "the write is stored and answered with 504"
+    LOST_REQUEST = "the request is lost"
+    REUSED_ID = "a new object gets the ID, and the call is proposed again"
+
+
+FAULTS = (Event.LOST_RESPONSE, Event.GATEWAY_TIMEOUT, Event.LOST_REQUEST, Event.LATE_EDIT)
+"""These can leave an outcome unknown."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """`values` has what the object should hold afterwards, by role. `option` names an option of a deletion."""
+
+    action: str
+    arguments: dict
+    values: dict
+    option: str = ""
+
+    @property
+    def is_deletion(self):
+        return self.action == "delete"
+
+    @property
+    def is_update(self):
+        return self.action == "update"
+
+
+def draw_action(rng, server):
+    actions = ["update"] * 4 + ["delete"] * 2
+    if server.has(Habit.PART_WRITES):
+        actions += ["section", "section", "add_tag", "remove_tag"]
+    if server.can_merge:
+        actions += ["merge"] * 3
+    if server.has(Habit.DELETE_OPTION) or server.has(Habit.IGNORES_DELETE):
+        actions += ["delete"] * 2
+    return rng.choice(actions)
+
+
+def draw_job(rng, server, action, uid):
+    store = server.store
+    stored = store.objects[uid]
+    address = server.address(uid)
+    match action:
+        case "update":
+            return _draw_update(rng, server, address)
+        case "delete" if server.has(Habit.DELETE_OPTION) and rng.random() < 0.6:
+            option = server.names.fields["delete_option"]
+            return Job(action, address | {option: True}, {}, option)
+        case "delete":
+            return Job(action, address, {})
+        case "section":
+            section = {"heading": HEADINGS[0], "replacement": store.word()}
+            return Job(action, address | section, {"text": with_section(stored["text"], **section)})
+        case "add_tag":
+            tag = store.word()
+            return Job(action, address | {"tag": tag}, {"tags": [*stored["tags"], tag]})
+        case "remove_tag":
+            return Job(action, address | {"tag": stored["tags"][0]}, {"tags": stored["tags"][1:]})
+        case "merge":
+            return Job(action, address, {"is_merged": stored["head"]})
+
+
+def _draw_update(rng, server, address):
+    roles = rng.sample(WRITABLE, rng.choice([1, 1, 2, 3]))
+    if (affected := _roles_with_habits(server)) and rng.random() < 0.7:
+        roles[0] = rng.choice(affected)
+    values = {role: server.store.new_value(role) for role in roles}
+    if "text" in values and rng.random() < 0.5:
+        values["text"] = values["text"].partition("\n## Code")[0]
+    arguments = address | server.arguments_for(values)
+    if server.has(Habit.NOTIFY_OPTION):
+        arguments[server.names.fields["notify"]] = rng.random() < 0.5
+    return Job("update", arguments, values)
+
+
+def _roles_with_habits(server):
+    roles = {
+        Habit.RESPELLS_DATES: ["date"],
+        Habit.CLEARS_KEYWORD: ["state"],
+        Habit.HIDES_CONTENT: ["text"],
+        Habit.SANITIZES: ["text"],
+        Habit.MERGES: ["settings"],
+        Habit.READS_NULL: [server.null_role],
+        Habit.IGNORES_FIELD: [server.ignored_role],
+        Habit.WRAPS_VALUES: ["amount", "remark"],
+        Habit.BOXES_VALUES: ["amount"],
+        Habit.OTHER_NAMES: ["remark"],
+    }
+    return [role for habit, affected in roles.items() if server.has(habit) for role in affected]
+
+
+def draw_event(rng, server, job, *, is_last):
+    """A lost request always ends in a review, which holds the agent's later writes. So only the last job gets one."""
+    events = [Event.NOTHING, Event.NOTHING, Event.EDIT, Event.EDIT, Event.EDIT]
+    if job.is_update:
+        events.append(Event.OTHER_EDIT)
+    if job.is_deletion:
+        events.append(Event.REUSED_ID)
+    by_habit = {
+        Habit.RENUMBERS: Event.RENUMBERING,
+        Habit.PAGED: Event.NEW_OBJECTS,
+        Habit.DRIFTS: Event.DRIFT,
+        Habit.TRANSIENT_ERRORS: Event.FAILING_READ,
+    }
+    events += [event for habit, event in by_habit.items() if server.has(habit)] * 3
+    if not is_last:
+        return rng.choice(events)
+    faults = [Event.LOST_RESPONSE, Event.LOST_RESPONSE, Event.LOST_REQUEST]
+    if server.has(Habit.TRANSIENT_ERRORS):
+        faults += [Event.GATEWAY_TIMEOUT] * 2
+    if job.action == "merge":
+        faults += [Event.LATE_EDIT] * 6
+    return rng.choice(faults)
+
+
+def draw_event_before_undo(rng, server):
+    events = [Event.NOTHING, Event.NOTHING, Event.NOTHING, Event.EDIT]
+    if server.has(Habit.RENUMBERS):
+        events += [Event.RENUMBERING] * 2
+    return rng.choice(events)

@@ -1,0 +1,113 @@
+"""Runs Remit and a generated server on one thread, with a clock that skips every wait.
+
+Only the pipe to the server, the clock and the journal's threads are replaced. All limits keep their defaults.
+"""
+
+import asyncio
+import contextlib
+import time
+from functools import partial
+
+import anyio
+import pytest
+from mcp.shared.message import SessionMessage
+from mcp_types import jsonrpc_message_adapter
+
+from adapters.upstream import mcp_client
+from adapters.upstream._mcp_stdio import ProcessExit
+from execution.store._batches.executors import InlineExecutor
+from execution.store.opening import open_store
+from server._connections import journal
+from server.machine import SystemClock, SystemJitter
+from tests.simulation.servers.server import Disconnected
+
+CALL_S = 0.02
+
+
+class Clock:
+    def __init__(self):
+        self.started_s = time.time()
+        self.elapsed_s = 0.0
+
+    def now_s(self):
+        return self.started_s + self.elapsed_s
+
+    def run(self, coroutine):
+        with asyncio.Runner(loop_factory=partial(SkippingLoop, self)) as runner:
+            return runner.run(coroutine)
+
+
+class SkippingLoop(asyncio.SelectorEventLoop):
+    def __init__(self, clock):
+        super().__init__()
+        self.clock = clock
+        self._selector.select = self._skip
+
+    def _skip(self, seconds):
+        assert seconds is not None, "every task waits, and no timer is set"
+        self.clock.elapsed_s += seconds
+        return []
+
+    def time(self):
+        return self.clock.elapsed_s
+
+    def run_in_executor(self, executor, function, *arguments):
+        future = self.create_future()
+        try:
+            future.set_result(function(*arguments))
+        except Exception as error:  # noqa: BLE001  # the caller gets it, as from a thread
+            future.set_exception(error)
+        return future
+
+
+@contextlib.contextmanager
+def simulated(server, clock):
+    """Within this, every stdio server that Remit starts is `server`, and Remit takes the time from `clock`."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(SystemClock, "now_ms", lambda _: int(clock.now_s() * 1000))
+        patch.setattr(SystemClock, "awake_s", lambda _: clock.elapsed_s)
+        patch.setattr(SystemClock, "boot_s", lambda _: clock.elapsed_s)
+        patch.setattr(SystemJitter, "uniform", lambda _: 0.5)
+        patch.setattr(journal, "open_store", lambda path: open_store(path, executor=InlineExecutor(), readers=False))
+        patch.setattr(mcp_client, "stdio_transport", partial(_transport, server))
+        yield
+
+
+@contextlib.asynccontextmanager
+async def _transport(server, _command, _env, _directory, _network, _stderr, on_exit):
+    to_client, incoming = anyio.create_memory_object_stream()
+    outgoing, from_client = anyio.create_memory_object_stream(100)
+    with to_client, incoming, outgoing, from_client:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_serve, server, from_client, to_client, on_exit)
+            yield incoming, outgoing
+            tasks.cancel_scope.cancel()
+
+
+async def _serve(server, from_client, to_client, on_exit):
+    async for received in from_client:
+        request = received.message.model_dump(mode="json", by_alias=True, exclude_unset=True)
+        if "id" not in request:
+            continue
+        if request["method"] == "tools/call":
+            await asyncio.sleep(CALL_S)
+        try:
+            response = {"jsonrpc": "2.0", "id": request["id"], "result": _respond(server, request)}
+        except Disconnected:
+            on_exit(ProcessExit(1, ""))
+            to_client.close()
+            return
+        await to_client.send(SessionMessage(jsonrpc_message_adapter.validate_python(response)))
+
+
+def _respond(server, request):
+    parameters = request.get("params", {})
+    match request["method"]:
+        case "initialize":
+            info = {"name": "generated", "version": "1"}
+            return {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
+        case "tools/list":
+            return {"tools": server.tools()}
+        case "tools/call":
+            return server.call(parameters["name"], parameters.get("arguments", {}))
+    return {}

@@ -1,0 +1,52 @@
+"""What an approver reads on a page. The generator knows Remit's wording only through this file."""
+
+import re
+from dataclasses import dataclass
+
+from execution.core._calls.shown_values import ON_REQUEST
+
+_DIFF_LINE = re.compile(r"\s*\| ([-+])(?![-+]{2} )")
+
+
+@dataclass(frozen=True)
+class Page:
+    """`text` is the terminal's approval screen, and `warnings` are its cautions."""
+
+    text: str
+    warnings: list[str]
+
+    def shows(self, value):
+        return all(word in self.text for word in words_in(value))
+
+    def diff_lines(self, sign):
+        return "\n".join(
+            line for line in self.text.splitlines() if (found := _DIFF_LINE.match(line)) and found[1] == sign
+        )
+
+    def warns_of(self, name):
+        return any(name in warning for warning in self.warnings)
+
+    @property
+    def is_guarded(self):
+        return "their change may be overwritten" not in self.text
+
+    @property
+    def promises_undo(self):
+        return ON_REQUEST in self.text or "can be undone" in self.text
+
+    @property
+    def says_absent(self):
+        return bool(re.search("shows no such|did not find it", self.text))
+
+    @property
+    def admits_unread_content(self):
+        return bool(re.search("not shown or saved|does not show|was not read|cannot see", self.text))
+
+    @property
+    def admits_altered_text(self):
+        return bool(re.search("server's version|as the server shows it", self.text))
+
+
+def words_in(value):
+    """Return the invented words and the numbers in a stored value. Any spelling of the value has them."""
+    return re.findall(r"(?i)\b(?:[a-z][aeiou]){3}[kx]\b|\b[0-9a-f]{40}\b|\b\d{4,}\b", str(value))

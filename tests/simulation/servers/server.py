@@ -1,0 +1,338 @@
+"""A generated server: its tools, and what its habits do to reads and writes."""
+
+import json
+import re
+from datetime import UTC, datetime
+from random import Random
+
+from tests.simulation.servers.habits import Habit, draw_habits
+from tests.simulation.servers.names import camel_case, draw_names
+from tests.simulation.servers.store import STATES, WRITABLE, Store
+
+PAGE_SIZE = 3
+SCOPE = "c7f3a9"
+_TEXT = {"type": "string"}
+_TEXTS = {"type": "array", "items": _TEXT}
+_SCHEMAS = {
+    "state": {"type": "string", "enum": list(STATES)},
+    "amount": {"type": "number"},
+    "tags": _TEXTS,
+    "people": _TEXTS,
+    "settings": {"type": "object"},
+    "owner": {"type": "integer"},
+}
+_WRAPPERS = {"amount": "number", "remark": "email"}
+_DATE_FORMATS = ("%Y%m%dT000000Z", "%Y-%m-%dT00:00:00Z", "%Y-%m-%d 00:00:00", "%Y-%m-%dT00:00:00.000+00:00")
+_TRANSIENT_ERRORS = ("429 Too Many Requests", "HTTP error 502: Bad Gateway", "Server error '503 Service Unavailable'")
+
+
+class ToolError(Exception):
+    pass
+
+
+class Disconnected(Exception):
+    """The server's process ends without a response."""
+
+
+class Server:
+    """A trial can set `failing_reads`, and one function each for `before_write` and `after_write`."""
+
+    def __init__(self, seed, now_s):
+        self.rng = rng = Random(seed)
+        self.now_s = now_s
+        self.habits = draw_habits(rng)
+        self.names = draw_names(rng)
+        self.date_format = rng.choice(_DATE_FORMATS)
+        self.envelope = rng.choice(["data", "result", "noun", "text"])
+        self.paging = rng.choice(["next_cursor", "has_more", "total", "limit"])
+        self.marks_reads = rng.random() < 0.5
+        self.emptied_role = rng.choice(["people", "remark"])
+        self.null_role = rng.choice(["amount", "date"])
+        self.ignored_role = rng.choice(["remark", "amount", "tags"])
+        self.store = Store(rng, renumbers=self.has(Habit.RENUMBERS), has_markup=self.has(Habit.SANITIZES))
+        self.reads = 0
+        self.writes = 0
+        self.drift = 0
+        self.failing_reads = 0
+        self.before_write = None
+        self.after_write = None
+
+    def has(self, habit):
+        return habit in self.habits
+
+    # The tools
+
+    def tools(self):
+        names = self.names
+        values = {self.write_name(role): self._schema(role) for role in WRITABLE}
+        deletion = {}
+        if self.has(Habit.NOTIFY_OPTION):
+            values[names.fields["notify"]] = {"type": "boolean", "description": "Whether to send a notification."}
+        if self.has(Habit.DELETE_OPTION):
+            deletion[names.fields["delete_option"]] = {"type": "boolean", "default": False}
+        if self.has(Habit.CONDITIONS) and names.condition != "sha":
+            values[names.condition] = {**_TEXT, "description": "Fail unless this is still current."}
+        tools = [self._tool("list", optional=self._paging_arguments())]
+        if not self.has(Habit.LIST_ONLY):
+            tools.append(self._tool("get"))
+        tools += [self._tool("update", optional=values), self._tool("delete", optional=deletion)]
+        if self.has(Habit.PART_WRITES):
+            tools.append(self._tool("section", required={"heading": _TEXT, "replacement": _TEXT}))
+            tools += [self._tool(action, required={"tag": _TEXT}) for action in ("add_tag", "remove_tag")]
+        if self.can_merge:
+            head = {**_TEXT, "description": "SHA that the head must match to allow the merge."}
+            tools.append(self._tool("merge", optional={"sha": head}))
+        return tools
+
+    @property
+    def can_merge(self):
+        return self.has(Habit.CONDITIONS) and self.names.condition == "sha"
+
+    def _tool(self, action, *, required=None, optional=None):
+        address = {}
+        if self.has(Habit.SCOPED):
+            address[self.names.scope] = _TEXT
+        if action != "list":
+            address[self.names.key] = _TEXT if self.has(Habit.TEXT_IDS) else {"type": "integer"}
+        required = address | (required or {})
+        name = self.names.tools[action]
+        schema = {"type": "object", "properties": required | (optional or {}), "required": list(required)}
+        tool = {"name": name, "description": f"{name.replace('_', ' ').capitalize()}.", "inputSchema": schema}
+        if action in ("get", "list") and self.marks_reads:
+            tool["annotations"] = {"readOnlyHint": True}
+        return tool
+
+    def _schema(self, role):
+        if self._is_wrapped(role):
+            return {"type": "object"}
+        return _SCHEMAS.get(role, _TEXT)
+
+    def _paging_arguments(self):
+        if not self.has(Habit.PAGED):
+            return {}
+        if self.paging == "next_cursor":
+            return {"cursor": _TEXT}
+        return {"offset": {"type": "integer", "default": 0}, "limit": {"type": "integer", "default": PAGE_SIZE}}
+
+    def _is_wrapped(self, role):
+        return self.has(Habit.WRAPS_VALUES) and role in _WRAPPERS
+
+    def write_name(self, role):
+        if role == "remark" and self.has(Habit.OTHER_NAMES):
+            return self.names.fields["other_name"]
+        if role == "owner":
+            return f"{self.names.fields[role]}_id"
+        return self.names.fields[role]
+
+    def read_name(self, role):
+        name = self.names.fields.get(role, role)
+        return camel_case(name) if self.has(Habit.CAMEL_CASE) else name
+
+    def address(self, uid):
+        """Return the arguments that name an object now."""
+        scope = {self.names.scope: SCOPE} if self.has(Habit.SCOPED) else {}
+        return scope | {self.names.key: self.public_id(uid)}
+
+    def public_id(self, uid):
+        number = self.store.id_of(uid)
+        return f"k{number}q" if self.has(Habit.TEXT_IDS) else number
+
+    def arguments_for(self, values):
+        """Return the update's arguments that set these values."""
+        return {
+            self.write_name(role): {_WRAPPERS[role]: value} if self._is_wrapped(role) else value
+            for role, value in values.items()
+        }
+
+    # Calls
+
+    def call(self, tool, arguments):
+        """Return the MCP result. Raises Disconnected."""
+        action = next(action for action, name in self.names.tools.items() if name == tool)
+        try:
+            if action in ("get", "list"):
+                return self._result(self._read(action, arguments))
+            return self._result(self._write(action, arguments))
+        except ToolError as error:
+            return self._error(tool, str(error))
+
+    def _result(self, value):
+        if not self.has(Habit.ENVELOPE):
+            return _text_result(json.dumps(value))
+        if self.envelope == "text":
+            text = json.dumps(value)
+            return _text_result(text) | {"structuredContent": {"result": text}}
+        envelopes = {
+            "data": {"data": value},
+            "result": {"success": True, "errors": [], "messages": [], "result": value},
+            "noun": {"ok": True, self.names.noun + "s" * isinstance(value, list): value},
+        }
+        return _text_result(json.dumps(envelopes[self.envelope]))
+
+    def _error(self, tool, message):
+        if self.has(Habit.ERROR_AS_RESULT):
+            text = f"Error: {message}"
+            return _text_result(text) | {"structuredContent": {"result": text}}
+        if self.has(Habit.ERROR_PREFIX):
+            message = f"Error executing tool {tool}: {message}"
+        return _text_result(message) | {"isError": True}
+
+    def _find(self, arguments):
+        wanted = arguments[self.names.key]
+        for uid in self.store.objects:
+            if self.public_id(uid) == wanted:
+                return uid
+        raise ToolError(f"{self.names.noun.capitalize()} '{wanted}' not found")
+
+    # Reads
+
+    def _read(self, action, arguments):
+        self.reads += 1
+        if self.failing_reads:
+            self.failing_reads -= 1
+            raise ToolError(_TRANSIENT_ERRORS[self.writes % len(_TRANSIENT_ERRORS)])
+        if action == "get":
+            return self._view(self._find(arguments))
+        views = [self._view(uid) for uid in self.store.objects]
+        if not self.has(Habit.PAGED):
+            return views
+        start = int(arguments.get("cursor") or arguments.get("offset") or 0)
+        end = start + arguments.get("limit", PAGE_SIZE)
+        has_more = end < len(views)
+        signs = {
+            "next_cursor": {"next_cursor": str(end) if has_more else None},
+            "has_more": {"has_more": has_more},
+            "total": {"total": len(views)},
+        }
+        if self.paging not in signs:  # only the default of `limit` tells that the list may go on
+            return views[start:end]
+        return {"items": views[start:end], **signs[self.paging]}
+
+    def hides(self, role):
+        """Whether the read says nothing about a field's value."""
+        if role == "text":
+            return self.has(Habit.HIDES_CONTENT)
+        if role in ("head", "is_merged"):
+            return not self.can_merge
+        return role == self.null_role and self.has(Habit.READS_NULL)
+
+    def visible(self, role, value):
+        """Return as much of a stored value as the read gives away."""
+        if self.hides(role):
+            return None
+        if role == "text" and self.has(Habit.SANITIZES):
+            return re.sub("<[^>]*>", "", value).replace("&", "&amp;")
+        return value
+
+    def spelled(self, role, value):
+        """Return a visible value in the read's spelling."""
+        if role == "date" and value and self.has(Habit.RESPELLS_DATES):
+            return datetime.fromisoformat(value).strftime(self.date_format)
+        if role == "owner":
+            return {"id": value, "name": self.store.owners[value]}
+        if self._is_wrapped(role):
+            return {"id": f"p{len(role)}%3A", "type": _WRAPPERS[role], _WRAPPERS[role]: value}
+        if role == "amount" and self.has(Habit.BOXES_VALUES):
+            return {"value": value}
+        return value
+
+    def _view(self, uid):
+        values = self.store.objects[uid]
+        version = self.store.versions[uid]
+        now = datetime.fromtimestamp(self.now_s(), UTC).isoformat()
+        view = {role: self.spelled(role, self.visible(role, values[role])) for role in (*WRITABLE, "keyword")}
+        if self.hides("text"):
+            del view["text"]
+            view["line_total"] = values["text"].count("\n") + 1
+        if self.has(Habit.BOOKKEEPING):
+            view["view_count"] = self.reads
+            view["last_viewed"] = f"{self.reads % 50 + 2} minutes ago"
+            view["updated_at"] = f"2026-12-{version % 28 + 1:02}T10:00:00Z"
+        if self.has(Habit.TICKS):
+            view |= {"ticking_number": 4.5 + self.reads / 8, "ticking_time": now}
+        if self.has(Habit.DRIFTS):
+            view["drifting_number"] = 1.25 + self.drift
+        if self.can_merge:
+            view |= {"head": {"ref": "feature", "sha": values["head"]}, "is_merged": values["is_merged"]}
+        elif self.has(Habit.CONDITIONS):
+            view[self.names.condition.removeprefix("expected_")] = f"v{version}"
+        ids = {"id": self.public_id(uid)}
+        if self.has(Habit.STABLE_ID):
+            ids[self.names.stable_id] = uid
+        return ids | {self.read_name(role): value for role, value in view.items()}
+
+    # Writes
+
+    def _write(self, action, arguments):
+        self.writes += 1
+        before, self.before_write = self.before_write, None
+        after, self.after_write = self.after_write, None
+        if before:
+            before()
+        uid = self._find(arguments)
+        self._check_condition(uid, arguments)
+        if action == "delete":
+            self._delete(uid, arguments)
+        else:
+            self.store.change(uid, self._new_values(action, self.store.objects[uid], arguments))
+        if after:
+            after()
+        return {"id": arguments[self.names.key], "message": "Done."}
+
+    def _check_condition(self, uid, arguments):
+        current = self.store.objects[uid]["head"] if self.can_merge else f"v{self.store.versions[uid]}"
+        if arguments.get(self.names.condition, current) != current:
+            raise ToolError(f"409 Conflict: the {self.names.noun} was modified")
+
+    def _delete(self, uid, arguments):
+        if self.has(Habit.IGNORES_DELETE):
+            return
+        if arguments.get(self.names.fields["delete_option"]):
+            self.store.objects = {uid: self.store.objects[uid]}
+        else:
+            del self.store.objects[uid]
+
+    def _new_values(self, action, stored, arguments):
+        match action:
+            case "section":
+                return {"text": with_section(stored["text"], arguments["heading"], arguments["replacement"])}
+            case "add_tag":
+                return {"tags": [*stored["tags"], arguments["tag"]]}
+            case "remove_tag":
+                return {"tags": [tag for tag in stored["tags"] if tag != arguments["tag"]]}
+            case "merge":
+                return {"is_merged": stored["head"]}
+        return self._updated_values(stored, arguments)
+
+    def _updated_values(self, stored, arguments):
+        given = (role for role in WRITABLE if self.write_name(role) in arguments)
+        values = {role: self._parsed(role, arguments[self.write_name(role)]) for role in given}
+        if self.has(Habit.MERGES) and "settings" in values:
+            values["settings"] = stored["settings"] | values["settings"]
+        if self.has(Habit.CLEARS_KEYWORD) and "state" in values:
+            values["keyword"] = "fixed" if values["state"] == STATES[0] else None
+        if self.has(Habit.EMPTIES_OTHERS):
+            values.setdefault(self.emptied_role, type(stored[self.emptied_role])())
+        if self.has(Habit.IGNORES_FIELD):
+            values.pop(self.ignored_role, None)
+        return values
+
+    def _parsed(self, role, value):
+        try:
+            if self._is_wrapped(role):
+                return value[_WRAPPERS[role]]
+            if role == "date" and value:
+                return datetime.fromisoformat(value).date().isoformat()
+        except (KeyError, ValueError):
+            raise ToolError(f"Invalid value for {self.write_name(role)}") from None
+        if role == "owner" and value not in self.store.owners:
+            raise ToolError(f"Invalid value for {self.write_name(role)}")
+        return value
+
+
+def with_section(text, heading, replacement):
+    return re.sub(f"(?m)^(## {heading}\n).*", lambda found: found[1] + replacement, text)
+
+
+def _text_result(text):
+    return {"content": [{"type": "text", "text": text}]}

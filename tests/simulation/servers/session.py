@@ -1,0 +1,77 @@
+"""An agent and an approver on a home that wraps one generated server with default settings."""
+
+import asyncio
+import contextlib
+import io
+
+from rich.console import Console
+
+from server._approvals import approvals
+from server.cli._approvals.approve import _render_proposal
+from tests.server.wrapping.conftest import QuickApprover
+from tests.simulation.servers.page import Page
+
+NAME = "system"
+WAITS_S = (1.5, 2, 4, 15, 60, 120, 200)
+"""The pauses between an agent's status queries."""
+
+
+def set_up(desk, server):
+    """Remit takes no tool for a read unless the server marks it, or the operator names it."""
+    reads = [tool["name"] for tool in server.tools()[:2] if tool["name"] != server.names.tools["update"]]
+    options = [] if server.marks_reads else [word for name in reads for word in ("--read", name)]
+    desk.modes(NAME, *options, command=["true"])
+    limits = ("--uses", "900", "--open", "50", "--out", str(desk.home / "tokens/writer"))
+    issued = desk.remit("token", "issue", "--agent", "writer", "--intent", NAME, *limits)
+    assert issued.code == 0, issued.stdout
+
+
+@contextlib.asynccontextmanager
+async def open_session(desk, log):
+    async with desk.serving(token=False) as agent:
+        yield Session(agent, QuickApprover(desk, agent.installation), log)
+
+
+class Session:
+    """Each method that returns a status waits until the command has ended or needs a person."""
+
+    def __init__(self, agent, approver, log):
+        self.agent = agent
+        self.approver = approver
+        self.log = log
+
+    async def propose(self, tool, arguments):
+        self.log(f"The agent proposes {tool} {arguments}")
+        return await self._settled(await self._send(f"propose_{NAME}_{tool}", arguments=arguments))
+
+    async def propose_undo(self, status):
+        self.log("The agent proposes the undo")
+        return await self._settled(await self._send("propose_undo", command_id=status["command_id"]))
+
+    async def page(self, status):
+        installation = self.agent.installation
+        shown = await approvals.load_pending_approval(installation, status["command_id"])
+        _, screen = await _render_proposal(installation, shown, full=False, run_at_ms=None)
+        console = Console(file=io.StringIO(), width=1_000, color_system=None)
+        console.print(*screen)
+        text = "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
+        self.log(text)
+        return Page(text, [line for lines in shown.cautions().values() for line in lines])
+
+    async def approve(self, status):
+        await self.approver.approve(status)
+        return await self._settled(status | {"next_action": "wait"})
+
+    async def _send(self, tool, **arguments):
+        return await self.agent.send(tool, arguments | {"wait_seconds": 0})
+
+    async def _settled(self, status):
+        for wait_s in WAITS_S:
+            if status.get("next_action") != "wait":
+                break
+            await asyncio.sleep(wait_s)
+            status = await self._send("query_command_status", command_id=status["command_id"])
+            assert "state" in status, status
+        shown = ("state", "verified", "say_to_user", "warnings", "problems", "code", "fix")
+        self.log(f"Status: { ({name: status[name] for name in shown if name in status}) }")
+        return status

@@ -1,0 +1,97 @@
+"""What a generated server truly holds. The invariants compare this with what Remit says."""
+
+import copy
+import itertools
+import uuid
+
+from tests.simulation.servers.names import invented_word
+
+STATES = ("open", "waiting", "closed")
+HEADINGS = ("Goal", "Steps")
+WRITABLE = ("name", "text", "remark", "state", "amount", "date", "tags", "people", "settings", "owner")
+"""The roles of the fields that an update takes. Each server has its own names for them."""
+
+
+class Store:
+    """`objects` maps a UUID to the object's values by their roles, in the order of the server's list.
+
+    Words and numbers are never used twice, so a value on a page or in the store shows where it came from.
+    """
+
+    def __init__(self, rng, *, renumbers, has_markup):
+        self.rng = rng
+        self.renumbers = renumbers
+        self.has_markup = has_markup
+        self.objects = {}
+        self.versions = {}
+        self.owners = {}
+        self._ids = {}
+        self._first_position = 0
+        self._serial = itertools.count(rng.randrange(1_000, 5_000), 7)
+
+    def start_over(self, count):
+        self.objects.clear()
+        self._first_position = next(self._serial)
+        return [self.create() for _ in range(count)]
+
+    def create(self, *, first=False, reusing=None):
+        """Return the new object's UUID. With `reusing`, it takes the place and the ID of a deleted object."""
+        uid = str(uuid.UUID(int=self.rng.getrandbits(128), version=4))
+        values = {role: self.new_value(role) for role in (*WRITABLE, "head")}
+        values |= {"state": STATES[0], "keyword": "fixed", "is_merged": False}
+        entries = list(self.objects.items())
+        position = 0 if first else len(entries)
+        self._ids[uid] = next(self._serial)
+        if reusing is not None:
+            self._ids[uid] = reusing
+        if reusing is not None and self.renumbers:
+            position = reusing - self._first_position
+        entries.insert(position, (uid, values))
+        self.objects = dict(entries)
+        self.versions[uid] = 1
+        return uid
+
+    def change(self, uid, values):
+        self.objects[uid].update(copy.deepcopy(values))
+        self.versions[uid] += 1
+
+    def id_of(self, uid):
+        if self.renumbers:
+            return self._first_position + list(self.objects).index(uid)
+        return self._ids[uid]
+
+    def snapshot(self):
+        return copy.deepcopy(self.objects)
+
+    def word(self):
+        return invented_word(self.rng)
+
+    def new_value(self, role):
+        """Return a value that no object has, except for the state."""
+        serial = next(self._serial)
+        match role:
+            case "name" | "remark":
+                return f"{self.word().capitalize()} {self.word()}"
+            case "text":
+                return self._new_text()
+            case "state":
+                return self.rng.choice(STATES[1:])
+            case "amount":
+                return serial
+            case "date":
+                return f"{2030 + serial // 336 % 60}-{serial // 28 % 12 + 1:02}-{serial % 28 + 1:02}"
+            case "tags" | "people":
+                return [self.word(), self.word()]
+            case "settings":
+                return {self.word(): self.word(), "retry_count": serial}
+            case "owner":
+                self.owners[serial] = self.word().capitalize()
+                return serial
+            case "head":
+                return f"{self.rng.getrandbits(160):040x}"
+
+    def _new_text(self):
+        sections = [f"## {heading}\n{self.word()} {self.word()}" for heading in HEADINGS]
+        if self.has_markup:
+            sections.append(f"## Code\nArray<{self.word()}> && done\n<!-- {self.word()} -->")
+        return "\n".join(sections)

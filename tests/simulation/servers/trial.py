@@ -1,0 +1,198 @@
+"""Takes one job through its page, its approval, its write and its undo, and records what was said and stored."""
+
+from dataclasses import dataclass, field
+
+from tests.simulation.servers.habits import Habit
+from tests.simulation.servers.jobs import Event, Job, draw_action, draw_event, draw_event_before_undo, draw_job
+from tests.simulation.servers.page import Page, words_in
+from tests.simulation.servers.server import PAGE_SIZE, Disconnected, ToolError, with_section
+from tests.simulation.servers.store import HEADINGS, STATES, WRITABLE
+
+APPROVER_S = 40
+"""How long the approver takes. The agent's token lasts for 15 minutes."""
+
+
+@dataclass
+class Call:
+    """One command. The three copies of the store are from its page, from after the event, and from its end.
+
+    `edit` has the values that a colleague gave the object. `page` is None if no approval was requested.
+    """
+
+    event: Event
+    at_page: dict
+    status: dict
+    page: Page | None = None
+    before: dict = field(default_factory=dict)
+    after: dict = field(default_factory=dict)
+    edit: dict = field(default_factory=dict)
+    writes: int = 0
+
+    @property
+    def has_succeeded(self):
+        return self.status.get("state") == "SUCCESS"
+
+    @property
+    def is_verified(self):
+        return bool(self.status.get("verified"))
+
+    @property
+    def is_guarded(self):
+        return self.page is not None and self.page.is_guarded
+
+
+@dataclass
+class Trial:
+    """`uid` is the object that the agent means. `again` is the same deletion, proposed for a new object."""
+
+    server: object
+    job: Job
+    uid: str
+    write: Call
+    undo: Call | None = None
+    again: Call | None = None
+
+
+class TrialRunner:
+    def __init__(self, rng, server, session, clock, *, is_last):
+        self.rng = rng
+        self.server = server
+        self.store = server.store
+        self.session = session
+        self.clock = clock
+        # It is never the first or the last, so that the list can shift under it.
+        self.uid = rng.choice(self.store.start_over(PAGE_SIZE + 2)[1:-1])
+        self.job = draw_job(rng, server, draw_action(rng, server), self.uid)
+        self.event = draw_event(rng, server, self.job, is_last=is_last)
+
+    async def run(self):
+        number = self.store.id_of(self.uid)
+        write = await self._call(self.event, self._propose())
+        trial = Trial(self.server, self.job, self.uid, write)
+        if not write.has_succeeded:
+            return trial
+        if self.event is Event.REUSED_ID and self.uid not in self.store.objects:
+            self.clock.elapsed_s += APPROVER_S
+            self.store.create(reusing=number)
+            trial.again = await self._call(Event.NOTHING, self._propose())
+        elif write.page.promises_undo and self.uid in self.store.objects and self.event is not Event.RENUMBERING:
+            event = draw_event_before_undo(self.rng, self.server)
+            trial.undo = await self._undo(event, write)
+        return trial
+
+    def _propose(self):
+        return self.session.propose(self.server.names.tools[self.job.action], self.job.arguments)
+
+    async def _undo(self, event, write):
+        """The event happens either before the undo is proposed, or while it waits for its approval."""
+        if self.rng.random() < 0.5:
+            return await self._call(event, self.session.propose_undo(write.status))
+        call = Call(event, self.store.snapshot(), {})
+        self._let_happen(call)
+        undo = await self._call(Event.NOTHING, self.session.propose_undo(write.status))
+        undo.event = event
+        undo.edit = call.edit
+        return undo
+
+    async def _call(self, event, proposal):
+        writes = self.server.writes
+        call = Call(event, self.store.snapshot(), {})
+        call.before = call.at_page
+        call.status = await proposal
+        if call.status.get("state") == "AWAITING_APPROVAL":
+            call.page = await self.session.page(call.status)
+            self.clock.elapsed_s += APPROVER_S
+            self._let_happen(call)
+            call.status = await self.session.approve(call.status)
+        call.after = self.store.snapshot()
+        call.writes = self.server.writes - writes
+        self.server.before_write = None
+        self.server.after_write = None
+        self.server.failing_reads = 0
+        return call
+
+    def _let_happen(self, call):
+        server = self.server
+        self.session.log(f"Event: {call.event}")
+        match call.event:
+            case Event.EDIT:
+                self._edit(call, self._replaced_role())
+            case Event.OTHER_EDIT:
+                self._edit(call, self._unrelated_role(call.page))
+            case Event.RENUMBERING:
+                self._renumber()
+            case Event.NEW_OBJECTS:
+                self._add_objects()
+            case Event.DRIFT:
+                server.drift += 1
+            case Event.FAILING_READ:
+                server.failing_reads = 1
+            case Event.LATE_EDIT:
+                server.before_write = lambda: self._edit(call, self._replaced_role())
+            case Event.LOST_REQUEST:
+                server.before_write = lambda: self._lose_request(call)
+            case Event.LOST_RESPONSE:
+                server.after_write = _disconnect
+            case Event.GATEWAY_TIMEOUT:
+                server.after_write = _time_out
+        call.before = self.store.snapshot()
+
+    def _replaced_role(self):
+        if self.job.action == "merge":
+            return "head"
+        return self.rng.choice(list(self.job.values) or WRITABLE)
+
+    def _unrelated_role(self, page):
+        stored = self.store.objects[self.uid]
+        others = [role for role in WRITABLE if role not in (*self.job.values, "name", "state", "text")]
+        # The page can name the object by any of its texts, and that name is guarded.
+        not_named = [role for role in others if not any(word in page.text for word in words_in(stored[role]))]
+        return self.rng.choice(not_named or others)
+
+    def _edit(self, call, role):
+        """Change as little as possible, because a small edit is the easiest to miss."""
+        stored = self.store.objects[self.uid][role]
+        if role == "text":
+            value = with_section(stored, HEADINGS[0], self.store.word())
+        elif role == "state":
+            value = next(state for state in STATES[::-1] if state not in (stored, self.job.values.get(role)))
+        elif role in ("tags", "people"):
+            value = [*stored, self.store.word()]
+        elif role == "settings" and self.job.is_update:
+            value = stored | {"retry_count": self.store.new_value("amount")}
+        else:
+            value = self.store.new_value(role)
+        call.edit = {role: value}
+        self.session.log(f"A colleague sets {self.server.read_name(role)} to {value!r}")
+        self.store.change(self.uid, call.edit)
+        call.before = self.store.snapshot()
+
+    def _renumber(self):
+        """The next object moves up. It differs from the meant one in its UUID, or else in its name and little more."""
+        uids = list(self.store.objects)
+        stored = self.store.objects[self.uid]
+        roles = [role for role in self.job.values if role != "name"]
+        if self.server.has(Habit.STABLE_ID):
+            roles = list(stored)
+        twin = uids[uids.index(self.uid) + 1]
+        self.store.objects[twin] |= {role: stored[role] for role in roles}
+        self.store.versions[twin] = self.store.versions[self.uid]
+        del self.store.objects[uids[0]]
+
+    def _add_objects(self):
+        for _ in range(PAGE_SIZE):
+            self.store.create(first=True)
+
+    def _lose_request(self, call):
+        if self.server.has(Habit.PAGED):
+            self._add_objects()
+            call.before = self.store.snapshot()
+        raise Disconnected
+
+
+def _disconnect():
+    raise Disconnected
+
+
+def _time_out():
+    raise ToolError("HTTP error 504: Gateway Timeout")
