@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Annotated, Final, Literal, Self
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from adapters._database.loading import deferred, load
 from remit import Read, Undo, Write
 
 Action = Literal["insert", "update", "delete"]
 _QUERY_CHARS_MAX: Final = 100_000
+_IGNORED_COLUMNS_MAX: Final = 100
 STATEMENTS_MAX: Final = 100
 SQL_CHARS_MAX: Final = 2_000_000
 LISTED_ROWS_MAX: Final = 20_000
@@ -59,6 +60,17 @@ class SqlArguments(SqlWrite):
         default=False,
         description="Run one statement in many short transactions. `rows` may then be 1% off. Not in a plan.",
     )
+    ignore_changes_in: list[Annotated[str, Field(min_length=1, max_length=300)]] = Field(
+        default=[],
+        max_length=_IGNORED_COLUMNS_MAX,
+        description="For a DELETE in batches, which skips edited rows: columns whose edits do not count.",
+    )
+
+    @model_validator(mode="after")
+    def _require_batches(self) -> Self:
+        if self.ignore_changes_in and not self.in_batches:
+            raise ValueError("`ignore_changes_in` needs `in_batches: true`")
+        return self
 
 
 class SqlFacts(BaseModel):

@@ -12,6 +12,7 @@ from execution.core._agent_withdrawal import is_withdrawn_by_agent
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.losses import is_lost
 from execution.core._calls.objects import is_title_hash, stored_objects
+from execution.core._calls.shortfall import has_skipped_some, shortfall_of
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
@@ -28,7 +29,7 @@ from execution.store.connection import Connection
 class EarlierWrite:
     """A call that succeeded.
 
-    is_undone: an undo has removed it, or its system has lost it.
+    is_undone: an undo has removed it, its system has lost it, or it skipped everything.
     is_overwritten: Remit has changed its object since. is_intermediate: a later call of its own plan did that.
     """
 
@@ -79,7 +80,8 @@ def earlier_command(
         return EarlierCommand(command_id=root.command_id, is_withdrawn=True)
     link = link_of(root)
     plan = registry.find(conn, link.group_id) if link else None
-    if root.ending != "completed" or (plan is not None and not plan.is_terminal):
+    has_run = root.ending == "completed" or has_skipped_some(root)
+    if not has_run or (plan is not None and not plan.is_terminal):
         return None
     saga = registry.load_saga(conn, root.command_id)
     calls = [registry.load_saga(conn, each) for each in progress_of(saga).calls] if is_group(root) else [saga]
@@ -130,6 +132,8 @@ def _writes(conn: Connection, catalog: Catalog, calls: list[SagaState]) -> tuple
         support = catalog.intents[definition.intent].repeats if definition else None
         # Of a change in batches, the earlier ones may have survived.
         is_undone = undone_by(conn, root) is not None or (is_lost(call) and not runs_in_batches(call))
+        if shortfall := shortfall_of(call):
+            is_undone = is_undone or shortfall.is_total
         if support is None or outcome_of(call) is not Outcome.DONE or (support.has_key and not is_undone):
             return ()
         successor = replaced_by(conn, call)

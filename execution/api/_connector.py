@@ -128,6 +128,7 @@ class Batch:
     Remit checks the approval, freezes and cancellations, and then calls `apply` again. The system must count the
     batches together with their effects. If it has more than `call.progress` says, `apply` must only report them.
     If the last result of an undo has a count under `left_for_later` in its data, the undo can be requested again.
+    A last result with a count under `skipped` is not verified, and its command ends with the code `skipped_some`.
 
     Args:
         result: The write's result if it is stopped now. Only its `output` may contain the system's content.

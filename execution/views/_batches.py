@@ -16,6 +16,7 @@ from execution.core._calls.batches import (
     recorded_progress,
     runs_in_batches,
 )
+from execution.core._calls.shortfall import shortfall_of
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import PARTLY_DONE
 from execution.core.command import SagaState, parse_receipt
@@ -71,6 +72,22 @@ def with_batch_status(view: CommandView, saga: SagaState, now_ms: int) -> Comman
     view = view.with_message(StatusMessage(f"runs in batches, and has done {describe_count(shown)}", activity=activity))
     poll_s = max(view.next_poll_after_s, min((shown.seconds_left or 0) / 2, _POLL_S_MAX))
     return replace(view, next_poll_after_s=poll_s)
+
+
+def with_shortfall(view: CommandView, saga: SagaState) -> CommandView:
+    """Lead with what a write that ran to its end has left out."""
+    shortfall = shortfall_of(saga)
+    if shortfall is None or saga.root.state is not State.SUCCESS or has_stopped_early(saga.root) or view.undone_by:
+        return view
+    answers = replace(view.answers, executed="no" if shortfall.is_total else "partly")
+    return replace(
+        view.with_outcome(shortfall.outcome),
+        live=False,
+        verified_at_ms=None,
+        answers=answers,
+        next_action="tell_user",
+        revision_advice=shortfall.advice or None,
+    )
 
 
 def with_partial_undos(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:

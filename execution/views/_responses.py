@@ -14,6 +14,7 @@ from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.check_fields import DELETED_FIELD
 from execution.core._calls.media import split_media
 from execution.core._calls.read_back import NEW_KEYS
+from execution.core._calls.shortfall import SHORTFALL
 from execution.core._calls.tools import TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import BusinessKey, marker
@@ -47,7 +48,7 @@ def _result_fields(conn: Connection, saga: SagaState, row: Command) -> dict[str,
     identity = {"id": receipt.resource_id, "url": receipt.reference, "version": receipt.version}
     if receipt.resource_id in (TOOL_ERROR, _step_key(conn, saga, row)):
         del identity["id"]
-    data = {name: value for name, value in receipt.data.items() if name not in (NEW_KEYS, DELETED_FIELD)}
+    data = {name: value for name, value in receipt.data.items() if name not in (NEW_KEYS, DELETED_FIELD, SHORTFALL)}
     return {**{name: value for name, value in identity.items() if value}, **data}
 
 

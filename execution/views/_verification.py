@@ -9,6 +9,7 @@ from enum import Enum, auto
 
 from execution.core._calls.existing import steps_found_existing
 from execution.core._calls.losses import is_lost
+from execution.core._calls.shortfall import shortfall_of
 from execution.core.command import SagaState
 from execution.views._read_back import was_stored_differently
 from execution.views.messages import presenter_of
@@ -31,7 +32,7 @@ def verification_of(saga: SagaState, summary: SagaSummary) -> Verification:
     """Judge a command whose write has run."""
     if is_lost(saga):
         return Verification.LOST
-    if was_stored_differently(saga):
+    if was_stored_differently(saga) or shortfall_of(saga) is not None:
         return Verification.STORED_DIFFERENTLY
     if steps_found_existing(saga):
         return Verification.ALREADY_THERE

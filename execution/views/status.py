@@ -21,6 +21,7 @@ from execution.catalog import Catalog, StatusWording
 from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._calls.batches import has_stopped_early, runs_in_batches
 from execution.core._calls.requests import reason_of, request_id_of
+from execution.core._calls.shortfall import has_skipped_some
 from execution.core._decisions.outage import is_outage
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of
@@ -251,10 +252,11 @@ class StatusReader:
         view = with_later_write(conn, view, saga)
         view = with_connector_status(view, saga, self._catalog)
         view = self._with_lasting_outage(view, saga)
-        if runs_in_batches(saga) or has_stopped_early(saga.root):
-            from execution.views._batches import with_batch_status, with_partial_undos
+        if runs_in_batches(saga) or has_stopped_early(saga.root) or has_skipped_some(saga.root):
+            from execution.views._batches import with_batch_status, with_partial_undos, with_shortfall
 
             view = with_batch_status(view, saga, self._clock.now_ms())
+            view = with_shortfall(view, saga)
             view = with_partial_undos(conn, view, saga)
         view = self._with_preview_progress(conn, view, saga)
         view = with_notices(view, saga)

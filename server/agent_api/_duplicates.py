@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from execution.core._calls.shortfall import SKIPPED_SOME
 from execution.proposal import AcceptedProposal, CommandView
 from server.agent_api._repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus
@@ -35,7 +36,9 @@ def as_duplicate(
     else:
         opening = f"Nothing was done now: the same request was already made at {answer.original_at}."
     changes: dict[str, Any] = {"say_to_user": f"{opening} {answer.say_to_user}"}
-    if accepted.repeat_advice and view.done and (view.undone_by or not view.progress):
+    # A repeat of a change that ran in part would make that part twice.
+    is_partial = view.progress or view.error_code == SKIPPED_SOME or view.answers.executed == "partly"
+    if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):
         changes["to_repeat"] = accepted.repeat_advice
     is_old = view.done and now_ms - (view.answers.checked_at_ms or 0) > RETRY_MS
     if view.answers.diverged:

@@ -23,11 +23,13 @@ class Judgement:
         sets: The changes to reverse. In an update, `after` has the current values and `before` the ones to write.
         left: The rows that stay as they are, with the reason.
         kept_times: The family of each row in which a newer bookkeeping timestamp stays.
+        edited: The columns, as `table.column`, for whose edits rows are left.
     """
 
     sets: list[RowSet] = field(default_factory=list)
     left: list[tuple[RowSet, str]] = field(default_factory=list)
     kept_times: list[int] = field(default_factory=list)
+    edited: set[str] = field(default_factory=set)
 
     def leave_rows(self, rows: RowSet, positions: Collection[int], reason: str) -> None:
         """Record that these rows are not restored."""
@@ -99,12 +101,17 @@ async def _judge_inserted(storage: SetStorage, judgement: Judgement, rows: RowSe
     compared = [
         each for name, each in table.columns.items() if not (each.is_generated or each.on_update or name in stamped)
     ]
-    edited = set(differing(current, rows.after, (each.name for each in compared if each.name in rows.after)))
+    edits = {each.name: differing(current, rows.after, [each.name]) for each in compared if each.name in rows.after}
     defaults = await storage.source.defaults([each for each in compared if each.name not in rows.after])
     for name, default in defaults.items():
-        edited.update(row for row, value in enumerate(current[name]) if value not in (None, default))
+        edits[name] = [row for row, value in enumerate(current[name]) if value not in (None, default)]
+    edited: set[int] = set()
+    for name, positions in edits.items():
+        if existing := set(positions).difference(missing):
+            edited |= existing
+            judgement.edited.add(f"{table.label}.{name}")
     judgement.leave_rows(rows, missing, "deleted")
-    judgement.leave_rows(rows, edited.difference(missing), "edited")
+    judgement.leave_rows(rows, edited, "edited")
     return replace(rows, after=current).without(edited.union(missing))
 
 
@@ -119,6 +126,7 @@ async def _judge_updated(
     wanted = {name: list(column) for name, column in {**current, **rows.before}.items()}
     edited = set()
     newer = set()
+    gone = set(missing)
     for name, written in rows.after.items():
         for row in differing(current, rows.after, [name]):
             value = current[name][row]
@@ -127,11 +135,12 @@ async def _judge_updated(
                 continue
             if name in bookkeeping and is_newer(storage.source.dialect, table.columns[name], written[row], value):
                 newer.add(row)
-            else:
+            elif row not in gone:
                 edited.add(row)
+                judgement.edited.add(f"{table.label}.{name}")
     left = edited.union(missing)
     judgement.leave_rows(rows, missing, "deleted")
-    judgement.leave_rows(rows, edited.difference(missing), "edited")
+    judgement.leave_rows(rows, edited, "edited")
     judgement.kept_times += [rows.families[row] for row in newer - left]
     unchanged = newer.difference(differing(wanted, current, rows.written)) if newer else set()
     return replace(rows, before=wanted, after=current).without(left | unchanged)

@@ -82,14 +82,14 @@ class Assessment:
         return keys[0], keys[-1]
 
 
-async def assess(database: Database, statements: Sequence[Requested]) -> Assessment:
+async def assess(database: Database, statements: Sequence[Requested], ignored: Sequence[str] = ()) -> Assessment:
     """Raises Rejected or Unavailable."""
     if len(statements) != 1:
         raise not_in_batches(
             f"It takes one statement. Propose each as a call of its own. To move rows, write {MOVE_FORM}."
         )
     try:
-        return await _assess(database, statements[0])
+        return await _assess(database, statements[0], ignored)
     except Underivable as reason:
         advice = "In an INSERT, use one SELECT that lists each value."
         raise not_in_batches(f"Its rows are unknown, because {reason}. {advice}") from None
@@ -103,7 +103,7 @@ async def assess(database: Database, statements: Sequence[Requested]) -> Assessm
         ) from None
 
 
-async def _assess(database: Database, requested: Requested) -> Assessment:
+async def _assess(database: Database, requested: Requested, ignored: Sequence[str]) -> Assessment:
     catalog = await open_catalog(database)
     finder = finder_of(database)
     async with database.reading(query_timeout_s(database.settings, requested.rows, is_aggregated=True)) as session:
@@ -115,7 +115,7 @@ async def _assess(database: Database, requested: Requested) -> Assessment:
         ):
             moment = await read_moment(session)
             target = await Target.parse(source, requested.sql, moment)
-            feedback, retest = await plan_batches(target)
+            feedback, retest = await plan_batches(target, ignored)
             writes = [await _count(each, requested.rows) for each in target.writes]
             for write in writes:
                 write.invalid.warnings += await policy_warnings(database, write.target)
@@ -139,7 +139,7 @@ async def _writers_scope(database: Database, writes: Sequence[Counted]) -> Trigg
         return await scope_of(RowSource(session, catalog), [each.effect for each in writes])
 
 
-async def plan_batches(target: Target) -> tuple[Feedback, Retest]:
+async def plan_batches(target: Target, ignored: Sequence[str] = ()) -> tuple[Feedback, Retest]:
     """Make the checks that read no rows. Raises Rejected or Underivable."""
     for write in target.writes:
         await write.derived.check()
@@ -147,7 +147,7 @@ async def plan_batches(target: Target) -> tuple[Feedback, Retest]:
     require_divisible(feedback)
     for write in target.writes:
         await write.derived.cells()
-    retest = await plan_retest(feedback)
+    retest = await plan_retest(feedback, ignored)
     await Narrowing(target, retest).check()
     return feedback, retest
 

@@ -11,7 +11,7 @@ from typing import ClassVar, Final
 from adapters._database.batches.stored_code import StoredWrite, builds_sql, names_in, writes_in
 from adapters._database.batches.target import Target
 from adapters._database.parts import Part
-from adapters._database.rows.catalog import Table, Trigger
+from adapters._database.rows.catalog import Column, Table, Trigger
 
 Key = Sequence[str]
 _INTEGER_TYPES: Final = ("tinyint", "smallint", "mediumint", "int", "integer", "bigint")
@@ -23,7 +23,7 @@ class Batcher(Part):
     Attributes:
         unordered_types: The types of keys that do not compare with a constant in the order in which they sort.
         length: The expression for the number of bytes in a value.
-        comma_separated: The aggregate that lists integers.
+        comma_separated: The aggregate that lists integers or texts.
         counting: A query with a small result that reads, and so can lock, the rows after FROM.
         as_text: The expression that turns a number, or a list of them, into a stored text.
         claim_stops_writers: While a batch has claimed its marker, the application cannot write at all.
@@ -99,6 +99,14 @@ class Batcher(Part):
     @abstractmethod
     def checksum(self, values: Sequence[str]) -> str:
         """Return the expression for an integer of 32 bits that covers these results of `Dialect.read`."""
+
+    @abstractmethod
+    def space_separated(self, numbers: Sequence[str]) -> str:
+        """Return the expression for a text that lists these integers."""
+
+    def holds_filled_value(self, table: Table, column: Column, value: str) -> list[str]:
+        """Return the conditions under which a new column has what existing rows got, if that is not its default."""
+        return []
 
     def _is_one_of(self, numbers: str) -> str:
         return f"IN ({numbers})"

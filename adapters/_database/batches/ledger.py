@@ -19,6 +19,11 @@ class Tally:
         done: For a write, the statement's own rows. For an undo, the rows that it has restored or left.
         updated: The rows that a write has updated, also through foreign keys. `deleted` and `inserted` are alike.
         skipped: The chosen rows that a write has not changed, because someone else had.
+        gone: Those of a DELETE that no longer existed. `unmatched` were unedited, and no longer met its conditions.
+        edited: The columns, as `table.column`, for whose edits a DELETE has skipped rows or an undo has left some.
+        gained: The labels of the tables in which the skipped rows of a DELETE have gained children.
+        decisive: Where the skipped rows of an UPDATE can have changed.
+        action: What a write does. An undo has `insert` if that is all that it reverses.
         left: The rows that an undo has not restored.
         kept_times: The rows in which an undo has kept a newer bookkeeping timestamp.
         overwritten: The columns in which triggers have overwritten what an undo restored.
@@ -45,6 +50,12 @@ class Tally:
     began_at: str = ""
     tables: Sequence[str] = ()
     restored: int = 0
+    gone: int = 0
+    unmatched: int = 0
+    edited: Sequence[str] = ()
+    gained: Sequence[str] = ()
+    decisive: Sequence[str] = ()
+    action: str = ""
 
 
 @dataclass

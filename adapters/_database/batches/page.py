@@ -35,7 +35,7 @@ _SQL_CHARS_MAX: Final = 1_000
 
 async def preview(call: Call[Any, Database]) -> Preview:
     """Return the page, with the real values of masked columns."""
-    found = await assess(call.client, call.args.statements)
+    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in)
     async with call.client.reading_markers() as session:
         runs = await runs_of(session, call.write_key, statement_digest(found.target.text))
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
@@ -51,7 +51,8 @@ async def preview(call: Call[Any, Database]) -> Preview:
 
 async def dry_run(call: Call[Any, Database]) -> Preview:
     """Return the page's content for an agent."""
-    return await _describe(call.client, await assess(call.client, call.args.statements), is_for_agent=True)
+    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in)
+    return await _describe(call.client, found, is_for_agent=True)
 
 
 async def _describe(

@@ -16,6 +16,7 @@ from adapters._database.batches.conflicts import judge_saved, leave_orphans, lea
 from adapters._database.batches.forbidden_rows import FORBIDDEN
 from adapters._database.batches.job import Job
 from adapters._database.batches.ledger import Position, read_position
+from adapters._database.batches.outcome import SHORTFALL, edited_note, removal_advice, undo_shortfall
 from adapters._database.batches.pending import PendingRows, pending_chunks
 from adapters._database.batches.restoring import Restoration, restore_families
 from adapters._database.connection.client import Database
@@ -32,6 +33,7 @@ from remit import Call, Rejected, Result
 LEFT_CHARS_MAX: Final = 40_000
 """The room for the names of rows that are left. A result's output is cut at 64 KiB."""
 _QUOTING_CHARS: Final = 4
+_REVERSE_LATER_CHANGES: Final = "The copies are kept. Reverse the later changes, and ask for the undo again."
 
 
 class UndoJob(Job):
@@ -74,6 +76,8 @@ class UndoJob(Job):
     async def _work(self, marker: Marker) -> int:
         tally = self.tally
         position = self._position
+        if not (self._record.counts["updated"] or self._record.counts["deleted"]):
+            tally.action = "insert"
         handled = await self._restore_some(self._pending) if self._pending else 0
         tally.is_finished = self._next_chunk() is None
         remaining = sum(position.saved.values())
@@ -100,6 +104,7 @@ class UndoJob(Job):
         handled = families[: outcome.handled]
         left = judgement.left_from(handled[-1])
         self._note_left_rows(left)
+        self.tally.edited = sorted(judgement.edited.union(self.tally.edited))
         self.tally.kept_times += sum(family >= handled[-1] for family in judgement.kept_times)
         self.tally.overwritten = sorted(outcome.overwritten.union(self.tally.overwritten))
         self.tally.done += pending.settle(handled, {number for part, _ in left for number in part.numbers})
@@ -125,12 +130,14 @@ class UndoJob(Job):
 
     def _require_some_restored(self) -> None:
         """An undo that has changed nothing fails, so that the command does not count as undone."""
-        if self.tally.left and self.tally.left == self.tally.done:
-            raise Rejected(
-                CHANGED_SINCE,
-                f"None of the {rows(self.tally.left)} can be restored now ({'; '.join(self._left)}). "
-                "The copies are kept. Reverse the later changes, and ask for the undo again.",
-            )
+        tally = self.tally
+        if not tally.left or tally.left < tally.done:
+            return
+        sentences = [f"None of the {rows(tally.left)} can be restored now ({'; '.join(self._left)})."]
+        if tally.edited:
+            sentences.append(edited_note(tally.edited))
+        sentences.append(removal_advice(tally) or _REVERSE_LATER_CHANGES)
+        raise Rejected(CHANGED_SINCE, " ".join(sentences))
 
     def _note_left_rows(self, left: Sequence[tuple[RowSet, str]]) -> None:
         room = LEFT_CHARS_MAX - sum(len(name) + _QUOTING_CHARS for names in self._left.values() for name in names)
@@ -154,6 +161,10 @@ class UndoJob(Job):
             which = "each one" if listed == tally.left else f"the first {listed:,}"
             cause = "row security or later changes" if FORBIDDEN in self._left else "later changes"
             sentences.append(f"It left {rows(tally.left)} because of {cause}. `left_rows` lists {which}.")
+        if tally.left and tally.edited:
+            sentences.append(edited_note(tally.edited))
+        if tally.left and tally.is_finished:
+            data[SHORTFALL] = undo_shortfall(tally)
         if tally.remaining:
             data["left_for_later"] = tally.remaining
             sentences.append("Another undo of the same command can restore them once nothing is in their way.")

@@ -12,6 +12,7 @@ from adapters._database._sets.storage import storage_of
 from adapters._database.batches.conflicts import judge_saved, leave_duplicates, leave_orphans, leave_referenced
 from adapters._database.batches.ledger import Position
 from adapters._database.batches.other_runs import later_runs
+from adapters._database.batches.outcome import edited_note
 from adapters._database.batches.pending import PendingRows, pending_chunks
 from adapters._database.connection.client import Database
 from adapters._database.preview.undo_triggers import Event
@@ -42,6 +43,7 @@ class UndoSurvey:
         self._compared = 0
         self._reasons = Counter[str]()
         self._changed_tables: set[str] = set()
+        self._edited: set[str] = set()
         self._returning: defaultdict[str, set[Hashable]] = defaultdict(set)
 
     async def compare(self) -> None:
@@ -70,6 +72,7 @@ class UndoSurvey:
         self._changed_tables |= await leave_orphans(storage, judgement, self._position.deleted_tables)
         await leave_duplicates(storage, judgement)
         self._changed_tables |= await leave_referenced(storage, judgement, is_forecast=True)
+        self._edited |= judgement.edited
         self._compared += sum(map(len, saved))
         for each in judgement.sets:
             if each.action == "delete":
@@ -102,6 +105,7 @@ class UndoSurvey:
         reasons = "; ".join(f"{rows(count)} {reason}" for reason, count in self._reasons.most_common())
         sentences = [self.summary, f"Left for a later undo: {reasons}."]
         if "edited" in self._reasons:
+            sentences.append(edited_note(sorted(self._edited)))
             sentences.append("A row also counts as edited if a new column type has changed its value.")
         assert self._call.original is not None
         async with self._call.client.reading_markers() as session:

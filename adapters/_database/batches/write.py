@@ -18,11 +18,13 @@ from adapters._database.batches.choice.retest import Retest, plan_retest
 from adapters._database.batches.choice.step import change_chosen
 from adapters._database.batches.choice.storage import Portion, Spool, clear_portion, read_portion
 from adapters._database.batches.choice.trees import tree_keys
+from adapters._database.batches.choice.watching import add_known_columns
 from adapters._database.batches.chunks import Chunk, Group
 from adapters._database.batches.feedback import Feedback
 from adapters._database.batches.job import Job
 from adapters._database.batches.ledger import Position, chunk_marker, read_position
 from adapters._database.batches.other_runs import runs_of, statement_digest
+from adapters._database.batches.outcome import SHORTFALL, skipped_note, write_shortfall
 from adapters._database.batches.pacing import Pace
 from adapters._database.batches.target import Target
 from adapters._database.batches.terms import UNDO_BYTES_MAX, Terms, called_code_digest, schema_digest, with_margin
@@ -157,11 +159,13 @@ class WriteJob(Job):
             if not self.tally.done:
                 await self._begin(source)
         elif self._spool is None:
-            self._retest = await plan_retest(await Feedback.of(self._target))
+            self._retest = await plan_retest(await Feedback.of(self._target), self.call.args.ignore_changes_in)
             raise _NotChosen
 
     async def _read_choice(self, marker: Marker, retest: Retest) -> None:
         self._retest = retest
+        if retest.family and "known" not in retest.family[0]:
+            await add_known_columns(await Feedback.of(self._target), retest.family)
         self._portion = await read_portion(marker, self._position.portion)
         if not retest.inputs:
             return
@@ -197,8 +201,10 @@ class WriteJob(Job):
         chosen = self._next_rows()
         with without_hidden_values(target.source.catalog.loaded(), target.source.dialect.kind):
             groups = await change_chosen(target, self._retest, chosen if self._matching is None else self._matching)
+            unchanged = len(chosen) - self._count(groups)
+            if unchanged:
+                await self._note_skipped(chosen, unchanged)
         position.retest = asdict(self._retest)
-        self._count(groups, len(chosen))
         self._require_within_terms()
         if groups and self.call.is_undoable:
             await self._save(marker, groups)
@@ -224,15 +230,33 @@ class WriteJob(Job):
         """Whether a cascade can delete a chosen row before its batch comes."""
         return any(link.child is self._target.table and link.action == "delete" for link in self._target.links)
 
-    def _count(self, groups: Sequence[Group], chosen: int) -> None:
+    def _count(self, groups: Sequence[Group]) -> int:
+        """Add a batch to the totals, and return how many of the statement's own rows it has changed."""
+        self.tally.action = self._target.action
         self.tally.tables = sorted({*self.tally.tables, *(each.label for each in groups)})
         own = sum(each.rows for each in groups if not each.cause and each.action == self._target.action)
         self.tally.done += own
-        if not self._cascades_to_itself:
-            self.tally.skipped += chosen - own
         self.tally.inserted += sum(each.rows for each in groups if each.action == "insert")
         self.tally.updated += sum(each.rows for each in groups if each.action == "update")
         self.tally.deleted += sum(each.rows for each in groups if each.action == "delete")
+        return own
+
+    async def _note_skipped(self, chosen: Portion, unchanged: int) -> None:
+        tally = self.tally
+        narrowing = Narrowing(self._target, self._retest)
+        if not self._retest.family:  # an UPDATE, or a DELETE whose rows release 0.7.0 has chosen
+            tally.skipped += unchanged
+            if self._target.action == "update":
+                tally.decisive = narrowing.decisive_inputs()
+            return
+        skipped = await narrowing.skipped_among(chosen)
+        tally.skipped += skipped.remaining
+        if not self._cascades_to_itself:
+            tally.skipped += unchanged - skipped.remaining
+            tally.gone += unchanged - skipped.remaining
+        tally.unmatched += skipped.unmatched
+        tally.edited = sorted(skipped.edited.union(tally.edited))
+        tally.gained = sorted(skipped.gained.union(tally.gained))
 
     def _require_within_terms(self) -> None:
         terms = self._terms
@@ -263,7 +287,7 @@ class WriteJob(Job):
 
     def _result(self) -> Result:
         tally = self.tally
-        counts = {
+        counts: dict[str, Any] = {
             "inserted": tally.inserted,
             "updated": tally.updated,
             "deleted": tally.deleted,
@@ -277,7 +301,9 @@ class WriteJob(Job):
             notice += f" The statement matched {rows(matched)}, and {self._terms.rows:,} at the preview."
         if tally.skipped:
             counts["skipped"] = tally.skipped
-            notice += f" It skipped {rows(tally.skipped)} because of changes after the rows were chosen."
+            notice += f" {skipped_note(tally)}"
+        if tally.is_finished and (shortfall := write_shortfall(tally)):
+            counts[SHORTFALL] = shortfall
         if self._is_undone:
             notice += " An undo that the restored journal lacks has reversed some or all of that."
         output = {"done_through": self._position.reached} if self._position.reached else None

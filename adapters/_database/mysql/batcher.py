@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import Final
 
 from adapters._database.batches.batcher import Batcher, Key
 from adapters._database.batches.stored_code import StoredWrite, names_in
 from adapters._database.mysql.catalog import MysqlCatalog
-from adapters._database.rows.catalog import Table, Trigger
+from adapters._database.rows.catalog import Column, Table, Trigger
 from adapters._database.statement.clauses import ACTIONS
+
+_STRING_TYPES: Final = ("char", "text", "blob", "varbinary", "set")
+_NUMERIC_TYPES: Final = (
+    *("tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "float", "double", "bit"),
+    *("year", "date", "time", "datetime", "timestamp"),
+)
 
 
 class MysqlBatcher(Batcher):
@@ -21,6 +28,21 @@ class MysqlBatcher(Batcher):
     def checksum(self, values: Sequence[str]) -> str:
         """The values themselves could together exceed `max_allowed_packet`."""
         return f"CRC32(CONCAT_WS(',', {', '.join(f'IFNULL(CRC32({value}), -1)' for value in values)}))"
+
+    def space_separated(self, numbers: Sequence[str]) -> str:
+        return f"CONCAT_WS(' ', {', '.join(numbers)})"
+
+    def holds_filled_value(self, table: Table, column: Column, value: str) -> list[str]:
+        """A NOT NULL column without a default is filled with its type's empty value, or with an ENUM's first."""
+        if column.default or not column.is_required:
+            return []
+        if column.base == "enum":
+            return [f"{value} = 1"]
+        if column.base.endswith(_STRING_TYPES):
+            return [f"LENGTH({value}) = 0"]
+        if column.base == "json":
+            return [f"JSON_TYPE({value}) = 'NULL'"]
+        return [f"{value} + 0 = 0"] if column.base in _NUMERIC_TYPES else []
 
     def compared(self, operator: str, key: Key) -> str:
         """The servers scan the whole index for `(a, b) > (1, 2)`."""

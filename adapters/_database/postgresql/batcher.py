@@ -8,8 +8,9 @@ from typing import Final
 
 from adapters._database.batches.batcher import Batcher
 from adapters._database.batches.stored_code import may_name, names_in
-from adapters._database.rows.catalog import Table
+from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.source import RowSource
+from adapters._database.settings import literal
 
 # A function that is declared IMMUTABLE can still read tables.
 _DEFINITIONS: Final = """
@@ -45,6 +46,15 @@ class PostgresqlBatcher(Batcher):
 
     def checksum(self, values: Sequence[str]) -> str:
         return f"""CAST(hashtext(CAST(ROW({", ".join(values)}) AS text) COLLATE "C") AS bigint)"""
+
+    def space_separated(self, numbers: Sequence[str]) -> str:
+        return f"array_to_string(ARRAY[{', '.join(numbers)}], ' ')"
+
+    def holds_filled_value(self, table: Table, column: Column, value: str) -> list[str]:
+        """The catalog keeps that value, also if the default was `now()` or has been dropped since."""
+        attribute = f"attrelid = CAST({literal(table.sql)} AS regclass) AND attname = {literal(column.name)}"
+        filled = f"SELECT CAST(attmissingval AS text) FROM pg_catalog.pg_attribute WHERE {attribute}"  # noqa: S608
+        return [f"CAST(ARRAY[{value}] AS text) = ({filled})"]
 
     async def definitions(self, views: Collection[Table], calls: Collection[str]) -> list[tuple[str, str]]:
         return await definitions(self.source, views, calls)

@@ -52,6 +52,12 @@ class SqliteBatcher(Batcher):
         row = " || ',' || ".join(texts)
         return f"remit_checksum(CAST({row} AS BLOB))"
 
+    def space_separated(self, numbers: Sequence[str]) -> str:
+        if len(numbers) > _JOINED_VALUES_MAX:
+            starts = range(0, len(numbers), _JOINED_VALUES_MAX)
+            numbers = [self.space_separated(numbers[start : start + _JOINED_VALUES_MAX]) for start in starts]
+        return "(" + " || ' ' || ".join(numbers) + ")"
+
     def _is_one_of(self, numbers: str) -> str:
         """Compiling a long list of constants takes longer than changing their rows."""
         return f"IN (SELECT value FROM json_each('[{numbers}]'))"  # noqa: S608 (they are integers)

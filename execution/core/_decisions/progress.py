@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
+from execution.core._calls.shortfall import SKIPPED_SOME, shortfall_of
 from execution.core._decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
 from execution.core._decisions.compensation import (
     abandon_saga,
@@ -463,6 +464,9 @@ def _complete_saga(draft: UnitOfWork, context: DecisionContext) -> Next:
     ]
     if gaps:
         draft.move(root_id, Trigger.SUCCEEDED, {"gaps": gaps}, ending="completed_with_gaps")
+    elif shortfall_of(draft.saga) is not None:
+        body = {"code": SKIPPED_SOME}
+        draft.move(root_id, Trigger.SUCCEEDED, body, ending="completed_with_gaps", error_code=SKIPPED_SOME)
     else:
         draft.move(root_id, Trigger.SUCCEEDED, ending="completed")
     draft.phase(Phase.COMPLETED)

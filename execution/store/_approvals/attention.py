@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import ColumnElement, Connection, exists, func, select
 
 from execution.core._calls.batches import STOPPED_EARLY
+from execution.core._calls.shortfall import SKIPPED_SOME
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._decisions.restored_steps import asks_whether_it_ran
 from execution.core.command import Command
@@ -72,7 +73,7 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
     approved = exists().where(_A.root_id == C.command_id, _A.decided_by.is_not(None))
     failed = C.state.in_((State.FAILED.value, State.COMPENSATED.value)) & C.ending.not_in(_ENDED_ON_PURPOSE) & approved
     partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
-    went_wrong = failed | partial_plan | (C.error_code == STOPPED_EARLY) | HAS_TOOL_ERROR
+    went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)) | HAS_TOOL_ERROR
     wanted = select(C.command_id).where(_is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
     return list(conn.scalars(wanted.order_by(C.completed_at_ms.desc(), C.command_id)))
 

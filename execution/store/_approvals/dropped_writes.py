@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Connection, exists, select, text
 
 from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.shortfall import has_skipped_some
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import is_group, link_of
 from execution.core._principals import PERSON
@@ -93,7 +94,7 @@ def _lacks_its_effect(root: Command) -> bool:
     """Other commands with gaps have made their change, and lack only a later step such as an announcement."""
     if link_of(root) is not None:
         return False
-    return root.ending != PARTLY_DONE or is_group(root) or has_stopped_early(root)
+    return root.ending != PARTLY_DONE or is_group(root) or has_stopped_early(root) or has_skipped_some(root)
 
 
 def _as_dropped(root: Command, ended_at_ms: int) -> DroppedWrite:

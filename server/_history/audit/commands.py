@@ -12,6 +12,7 @@ from typing import Final
 from execution.core._calls.attachments import AGENT_REASON, full_params
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.requests import request_id_of
+from execution.core._calls.shortfall import shortfall_of
 from execution.core._plans.groups import PARTLY_DONE, is_group, link_of, listed_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core._run_time import split_run_time
@@ -216,6 +217,8 @@ def _reservation(saga: SagaState, view: CommandView) -> str:
         return "It has sent a write and has not finished, so the outcome is not known yet."
     if view.state != "SUCCESS":
         return "It sent a write and did not succeed, so the change may not have been made."
+    if shortfall := shortfall_of(saga):
+        return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
     if was_stored_differently(saga):
         return " ".join(["The system did not store everything as it was approved.", *notices_of(saga)])
     return ""

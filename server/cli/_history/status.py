@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
+from execution.core._calls.shortfall import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
 from server._history.lookup import find_status, saga_of
@@ -395,6 +396,8 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
     if view.progress and view.done:
         original = view.undoes or view.command_id
         return "No action needed." if view.undone_by else f"To undo what is still changed, run `remit undo {original}`."
+    if view.error_code == SKIPPED_SOME and view.revision_advice:
+        return view.revision_advice
     if view.state == "PARTLY_DONE":
         return f"Finish the job with another plan, or undo the calls that ran: `remit undo {view.command_id}`."
     if view.waiting_for is None:

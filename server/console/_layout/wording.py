@@ -13,6 +13,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
+from execution.core._calls.shortfall import SKIPPED_SOME
 from execution.core._decisions.restored_steps import STATE_CHANGED
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.verdicts import only_page_differs
@@ -139,6 +140,8 @@ def result_badge(view: CommandView) -> Markup:
         label = "changes requested"
     if view.undone_by:
         label = "undone"
+    elif view.error_code == SKIPPED_SOME:
+        return state_badge("PARTLY_DONE")
     if view.readiness in _READINESS_BADGES:
         return Markup('<span class="state {}">{}</span>').format(*_READINESS_BADGES[view.readiness])
     if view.state == "AWAITING_APPROVAL" and view.approval.state == "APPROVED":

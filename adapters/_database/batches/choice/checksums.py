@@ -5,17 +5,22 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
 
 from adapters._database._sets.storage import own_rows
 from adapters._database.batches.batcher import Batcher
 from adapters._database.batches.choice.trees import equal
-from adapters._database.batches.choice.watching import Watched, key_name
+from adapters._database.batches.choice.watching import Watched, key_name, readable_columns
 from adapters._database.batches.target import Target
 from adapters._database.rows.cascades import Link
 from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.dialect import column_list
 from remit import Rejected
+
+_ABOVE_ANY_CHECKSUM: Final = 2**34
+_SHORT_CHECKSUM_MASK: Final = 2**13 - 1
 
 
 def has_only_lost_rows(chosen: str, current: str) -> bool:
@@ -31,56 +36,86 @@ def checksum_of(batcher: Batcher, table: Table, watched: Watched, alias: str) ->
     return batcher.checksum(batcher.source.select_list(table, watched["columns"], alias) or ["0"])
 
 
+@dataclass(frozen=True)
+class Member:
+    """The rows of a family in one table.
+
+    Attributes:
+        links: The foreign keys that lead to them. The statement's own rows have none.
+        added: For each column that is newer than the choice, the condition that someone has set it.
+    """
+
+    table: Table
+    links: Sequence[Link]
+    watched: Watched
+    alias: str
+    added: Mapping[str, str]
+
+
 class FamilyChecksums:
     """The same query serves the choice and the batches."""
 
-    def __init__(self, batcher: Batcher, own: Watched, others: Sequence[tuple[Sequence[Link], Watched]]) -> None:
+    def __init__(self, batcher: Batcher, members: Sequence[Member]) -> None:
         self._batcher = batcher
         self._target = batcher.target
-        self._own = own
-        self._others = others
+        self.members = members
 
     @classmethod
     async def of(cls, batcher: Batcher, family: Sequence[Watched]) -> FamilyChecksums:
         """Raises Rejected if one of the foreign keys is gone."""
         await batcher.prepare_checksums()
-        own, *others = family
-        return cls(batcher, own, [(await _links(batcher.target, each["path"]), each) for each in others])
+        return cls(batcher, [await _member(batcher, each) for each in family])
 
-    def query(self, select: Callable[[Sequence[str]], str]) -> str:
+    def query(self, select: Callable[[Sequence[str]], str], *, with_columns: bool = False) -> str:
         """Return a query of each row's key, as remit_0 and so on, and its family's checksums as `remit_sums`.
 
-        `select` returns a query of some expressions over the rows, with such names.
+        `select` returns a query of some expressions over the rows, with such names. `with_columns` adds
+        `remit_columns`, which has a short checksum of each value, and serves only to name the columns that change.
         """
         target = self._target
         batcher = self._batcher
-        referred = (name for links, _ in self._others for name in links[0].key.parent_columns)
+        others = self.members[1:]
+        referred = (name for each in others for name in each.links[0].key.parent_columns)
         names = list(dict.fromkeys([*target.table.key, *referred]))
         fields = {name: f"remit_chosen.remit_{index}" for index, name in enumerate(names)}
-        own_sum = checksum_of(batcher, target.table, self._own, target.derivation.alias)
-        rows = select([*map(target.column, names), own_sum])
+        results = ["remit_sums", "remit_columns"] if with_columns else ["remit_sums"]
+        rows = select([*map(target.column, names), *self._values(0, with_columns=with_columns)])
         if target.screened.statement.joined:
             rows = f"SELECT DISTINCT * FROM ({rows}) AS remit_matches"
         key = ", ".join(f"remit_{index}" for index in range(len(target.table.key)))
-        if not self._others:
-            return f"SELECT {key}, {batcher.as_text.format(f'remit_{len(names)}')} AS remit_sums FROM ({rows}) AS r"
+        own_values = {name: f"remit_{index}" for index, name in enumerate(results, start=len(names))}
+        if not others:
+            texts = ", ".join(f"{batcher.as_text.format(value)} AS {name}" for name, value in own_values.items())
+            return f"SELECT {key}, {texts} FROM ({rows}) AS r"
         # Joins read a table once even if its foreign key has no index, unlike a subquery for each row.
-        parts = [f"SELECT {key}, remit_{len(names)} AS remit_sum FROM remit_chosen"]
-        for number, (links, watched) in enumerate(self._others, start=1):
-            checksum = checksum_of(batcher, links[-1].child, watched, _alias(len(links)))
-            parts.append(
-                f"SELECT {key}, {checksum} + {number} FROM remit_chosen {self._joins(links, fields.__getitem__)}"
-            )
-        listed = batcher.as_text.format(batcher.comma_separated.format("remit_sum"))
+        named = ", ".join(f"{value} AS {name}" for name, value in own_values.items())
+        parts = [f"SELECT {key}, {named} FROM remit_chosen"]
+        for number, member in enumerate(others, start=1):
+            values = ", ".join(self._values(number, with_columns=with_columns))
+            parts.append(f"SELECT {key}, {values} FROM remit_chosen {self._joins(member.links, fields.__getitem__)}")
+        lists = (f"{batcher.as_text.format(batcher.comma_separated.format(f'r.{name}'))} AS {name}" for name in results)
         return (
             f"WITH remit_chosen AS ({rows}) "
-            f"SELECT {key}, {listed} AS remit_sums FROM ({' UNION ALL '.join(parts)}) AS r GROUP BY {key}"
+            f"SELECT {key}, {', '.join(lists)} FROM ({' UNION ALL '.join(parts)}) AS r GROUP BY {key}"
         )
+
+    def _values(self, number: int, *, with_columns: bool) -> list[str]:
+        """Return the expressions for one row's entries in `remit_sums` and `remit_columns`."""
+        batcher = self._batcher
+        member = self.members[number]
+        flags = [f"CASE WHEN {is_set} THEN 1 ELSE 0 END" for is_set in member.added.values()]
+        checksum = f"{checksum_of(batcher, member.table, member.watched, member.alias)} + {number}"
+        checksum += "".join(f" + {flag} * {_ABOVE_ANY_CHECKSUM}" for flag in flags)
+        if not with_columns:
+            return [checksum]
+        values = batcher.source.select_list(member.table, member.watched["columns"], member.alias)
+        short = [f"({batcher.checksum([value])} & {_SHORT_CHECKSUM_MASK})" for value in values]
+        return [checksum, batcher.space_separated([str(number), *short, *flags])]
 
     async def lock_children(self, table: str, condition: str) -> None:
         """Lock what cascades will delete with some locked rows, so that no edit can follow their comparison."""
         source = self._target.source
-        for links, _ in self._others:
+        for links in (each.links for each in self.members[1:]):
             lock = source.lock(links[-1].child, _alias(len(links)))
             if lock and links[-1].action == "delete":
                 clauses = f"FROM {table} {self._joins(links, self._target.column)} WHERE {condition}{lock}"
@@ -99,6 +134,38 @@ class FamilyChecksums:
 
 def _alias(depth: int) -> str:
     return f"remit_child{depth}"
+
+
+async def _member(batcher: Batcher, watched: Watched) -> Member:
+    target = batcher.target
+    links = await _links(target, watched["path"])
+    if not links:
+        table = target.table
+        alias = target.derivation.alias
+    else:
+        table = links[-1].child
+        alias = _alias(len(links))
+    is_deleted = not links or links[-1].action == "delete"
+    added = await _added_columns(batcher, table, watched.get("known", table.columns), alias) if is_deleted else {}
+    return Member(table, links, watched, alias, added)
+
+
+async def _added_columns(batcher: Batcher, table: Table, known: Collection[str], alias: str) -> dict[str, str]:
+    """A new column counts as set unless it is NULL, or is seen to hold its default or what the migration gave it."""
+    source = batcher.source
+    columns = [table.columns[name] for name in readable_columns(table) if name not in known]
+    columns = [each for each in columns if not (each.is_generated or each.is_serial or each.on_update)]
+    defaults = await source.defaults(columns)
+    conditions = {}
+    for column in columns:
+        value = column_list([column.name], alias)
+        untouched = [f"{value} IS NULL", *batcher.holds_filled_value(table, column, value)]
+        if isinstance(defaults[column.name], str):
+            # Not every type can be compared, and a collation can call different texts equal.
+            stored = batcher.checksum([source.dialect.read(value, column)])
+            untouched.append(f"{stored} = {batcher.checksum([source.dialect.read_assigned(column.default, column)])}")
+        conditions[column.name] = f"({' OR '.join(untouched)}) IS NOT TRUE"
+    return conditions
 
 
 async def _links(target: Target, path: Sequence[str]) -> list[Link]:

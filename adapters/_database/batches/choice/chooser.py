@@ -96,9 +96,10 @@ class Chooser:
         target = self._target
         table = target.table
         checksums = await FamilyChecksums.of(self._batcher, self._retest.family)
-        rows = f"({checksums.query(target.derived.select_items)}) AS remit_rows"
+        rows = f"({checksums.query(target.derived.select_items, with_columns=True)}) AS remit_rows"
         order = [f"remit_rows.remit_{index}" for index in range(len(table.key))]
-        results = [*map(target.source.dialect.read, order, (table.columns[name] for name in table.key)), "remit_sums"]
+        results = [*map(target.source.dialect.read, order, (table.columns[name] for name in table.key))]
+        results += ["remit_sums", "remit_columns"]
         if tree_keys(target):
             is_same_row = equal(order, (f"remit_heights.remit_{index}" for index in range(len(order))))
             rows += f" JOIN ({heights(target)}) AS remit_heights ON {is_same_row}"
@@ -108,19 +109,21 @@ class Chooser:
 
     def _add_numbered_family(self, result: Sequence[Any]) -> None:
         self._portion.numbers.append(int(result[0]))
-        self._add_checksums(result[1])
+        self._add_checksums(result[1], result[2])
 
     def _add_family(self, result: Sequence[Any]) -> None:
         fields = iter(result)
         key = self._key(fields)
         checksums = next(fields)
+        columns = next(fields)
         self._reach_height(int(next(fields, 0)))
         self._portion.keys.append(key)
-        self._add_checksums(checksums, key)
+        self._add_checksums(checksums, columns, key)
 
-    def _add_checksums(self, listed: str | bytes, key: Sequence[str] = ()) -> None:
+    def _add_checksums(self, listed: str | bytes, columns: str | bytes, key: Sequence[str] = ()) -> None:
         self._portion.checksums.append(listed if isinstance(listed, str) else listed.decode())
-        self._portion_chars += len(listed)
+        self._portion.columns.append(columns if isinstance(columns, str) else columns.decode())
+        self._portion_chars += len(listed) + len(columns)
         self._count(1, key)
 
     def _key(self, fields: Iterator[Any]) -> list[str]:

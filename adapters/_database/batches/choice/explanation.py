@@ -25,7 +25,8 @@ def choice_notes(target: Target, retest: Retest) -> list[str]:
     if retest.compared:
         sentences.append(f"A row is skipped if it has since been edited in: {joined(retest.compared)}.")
     if retest.family:
-        sentences.append("A row is skipped if it has been edited since it was chosen.")
+        exception = f", except in {_ignored(retest)}" if retest.ignored else ""
+        sentences.append(f"A row is skipped if it has been edited since it was chosen{exception}.")
     if len(retest.family) > 1:
         sentences.append("So is one that has gained a child, or with which a cascade would delete an edited row.")
     if retest.has_all_inputs:
@@ -67,6 +68,11 @@ def _unnoticed_edits(feedback: Feedback, retest: Retest) -> list[str]:
     if target.action == "update":
         return [f"{start} A row that matches is updated even if its values differ from this page."]
     warnings = [f"{start} A row that matches is deleted even if it was edited before then."]
+    if retest.ignored:
+        warnings.append(
+            f"Changes in {_ignored(retest)} do not count, at the agent's request. "
+            "A row is deleted even if the application is still updating it there."
+        )
     if retest.unwatched:
         warnings.append(f"Even after that, Remit may not notice new or edited rows of {joined(retest.unwatched)}.")
     deleted = dict.fromkeys([target.table, *(link.child for link in target.links if link.action == "delete")])
@@ -76,3 +82,8 @@ def _unnoticed_edits(feedback: Feedback, retest: Retest) -> list[str]:
     if columns:
         warnings.append(f"An edit of {joined(columns)} is not noticed, because the batches themselves can write there.")
     return warnings
+
+
+def _ignored(retest: Retest) -> str:
+    """The approver must see every one."""
+    return joined(retest.ignored, len(retest.ignored))

@@ -14,6 +14,7 @@ from adapters._database.batches.choice.checksums import FamilyChecksums, foreign
 from adapters._database.batches.choice.chooser import row_digest
 from adapters._database.batches.choice.inputs import sum_of_all_rows
 from adapters._database.batches.choice.retest import Retest
+from adapters._database.batches.choice.skipped import Skipped
 from adapters._database.batches.choice.storage import Portion
 from adapters._database.batches.choice.syntax import conjuncts, placeholder, spliced
 from adapters._database.batches.choice.trees import equal, referring_rows, tree_keys
@@ -63,14 +64,12 @@ class Narrowing:
         has_signs = bool(self._retest.compared or foreign_keys)
         if not rows or not (has_signs or self._retest.reads_other_rows or self._retest.family):
             return rows
-        relation = f"{table.sql} AS {alias}{source.dialect.index_hint(table, table.key)}"
-        condition = self._among(rows)
-        clauses = f"FROM {relation} WHERE {condition}"
+        clauses = f"FROM {self._relation} WHERE {self._among(rows)}"
         # The lock has a statement of its own. One that waits for it would miss the rows that its holder has added.
         if lock := source.lock(table, alias):
             await source.session.defer(self._batcher.counting.format(f"{clauses}{lock}"))
         if self._retest.family:
-            rows = await self._with_same_families(rows, relation, condition)
+            rows = await self._with_same_families(rows)
         if not has_signs:
             return rows
         if rows.numbers:  # the table has gained a foreign key to itself, for which the rows are not ordered
@@ -83,21 +82,63 @@ class Narrowing:
         wanted = [self._is_unchanged(rows, index, current.get(tuple(key))) for index, key in enumerate(rows.keys)]
         return rows.where(wanted)
 
-    async def _with_same_families(self, rows: Portion, relation: str, condition: str) -> Portion:
+    @property
+    def _relation(self) -> str:
+        table = self._target.table
+        hint = self._target.source.dialect.index_hint(table, table.key)
+        return f"{table.sql} AS {self._target.derivation.alias}{hint}"
+
+    async def _with_same_families(self, rows: Portion) -> Portion:
+        checksums = await FamilyChecksums.of(self._batcher, self._retest.family)
+        await checksums.lock_children(self._relation, self._among(rows))
+        (sums,) = await self._read_families(checksums, rows, with_columns=False)
+        pairs = zip(rows.checksums, sums, strict=True)
+        return rows.where([now is not None and has_only_lost_rows(then, now) for then, now in pairs])
+
+    async def skipped_among(self, rows: Portion) -> Skipped:
+        """Examine those of a DELETE's chosen rows that are left after their batch."""
+        checksums = await FamilyChecksums.of(self._batcher, self._retest.family)
+        sums, columns = await self._read_families(checksums, rows, with_columns=True)
+        skipped = Skipped()
+        for index, now in enumerate(sums):
+            if now is None:
+                continue
+            skipped.remaining += 1
+            if has_only_lost_rows(rows.checksums[index], now):
+                skipped.unmatched += 1
+            else:
+                skipped.compare(checksums.members, rows.columns[index] if rows.columns else "", columns[index] or "")
+        return skipped
+
+    def decisive_inputs(self) -> list[str]:
+        """Return where a change makes an UPDATE skip a row. No earlier values are kept that could single one out."""
+        table = self._target.table
+        folded = self._target.source.dialect.name
+        tested = self._statement.where.names | self._statement.joined.names
+        names = [name for name in table.columns if folded(name) in tested and name not in table.key]
+        inputs = [f"{table.label}.{name}" for name in dict.fromkeys([*names, *self._retest.compared])]
+        if self._retest.reads_other_rows:
+            inputs.insert(0, "other rows that the statement reads")
+        return inputs
+
+    async def _read_families(
+        self, checksums: FamilyChecksums, rows: Portion, *, with_columns: bool
+    ) -> list[list[str | None]]:
+        """Return the results of `FamilyChecksums.query`, each with an entry for every row."""
         source = self._target.source
         key = column_types(self._target.table, self._target.table.key)
 
         def select(items: Sequence[str]) -> str:
             named = ", ".join(f"{item} AS remit_{index}" for index, item in enumerate(items))
-            return f"SELECT {named} FROM {relation} WHERE {condition}"
+            return f"SELECT {named} FROM {self._relation} WHERE {self._among(rows)}"
 
-        checksums = await FamilyChecksums.of(self._batcher, self._retest.family)
-        await checksums.lock_children(relation, condition)
-        read = ", ".join(source.dialect.read(f"remit_{index}", column) for index, column in enumerate(key))
-        query = f"SELECT {read}, remit_sums FROM ({checksums.query(select)}) AS remit_families"
-        *keys, sums = await storage_of(source).fetch_once(query, len(key) + 1)
-        pairs = zip(rows.checksums, self._aligned(rows, keys, map(self._batcher.plain, sums)), strict=True)
-        return rows.where([now is not None and has_only_lost_rows(then, now) for then, now in pairs])
+        items = [source.dialect.read(f"remit_{index}", column) for index, column in enumerate(key)]
+        items += ["remit_sums", "remit_columns"] if with_columns else ["remit_sums"]
+        families = checksums.query(select, with_columns=with_columns)
+        found = await storage_of(source).fetch_once(
+            f"SELECT {', '.join(items)} FROM ({families}) AS remit_families", len(items)
+        )
+        return [self._aligned(rows, found[: len(key)], map(self._batcher.plain, each)) for each in found[len(key) :]]
 
     def _aligned(self, rows: Portion, keys: Sequence[Sequence[str]], values: Iterable[str]) -> list[str | None]:
         """Return the value for each of the rows, or None if its key is not in the columns `keys`."""

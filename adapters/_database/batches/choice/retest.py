@@ -8,9 +8,11 @@ A DELETE always checks that, for the whole row and for those around it.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from adapters._database.batches.choice.ignored import ignored_columns
 from adapters._database.batches.choice.syntax import conjuncts, tests_absence
 from adapters._database.batches.choice.watching import Watched, Watching
 from adapters._database.batches.feedback import Feedback, Reads
@@ -41,6 +43,7 @@ class Retest:
             the choices of release 0.7.0 have any.
         reads_other_rows: The batch's conditions do.
         family: A DELETE skips a row if one of these rows is new or edited. See `Watching`, also for `unwatched`.
+        ignored: The columns, as `table.column`, that `family` lacks at the agent's request.
         inputs: The tables that the lacking parts of a DELETE read. Once someone else has written to one, a row is
             skipped unless it matches the whole statement.
         has_all_inputs: Those parts read nothing else.
@@ -56,24 +59,26 @@ class Retest:
     reads_other_rows: bool = False
     family: list[Watched] = field(default_factory=list)
     unwatched: list[str] = field(default_factory=list)
+    ignored: list[str] = field(default_factory=list)
     inputs: list[Watched] = field(default_factory=list)
     has_all_inputs: bool = False
     inputs_sum: int | None = None
 
 
-async def plan_retest(feedback: Feedback) -> Retest:
+async def plan_retest(feedback: Feedback, ignore_changes_in: Sequence[str] = ()) -> Retest:
     """Raises Rejected if a value can neither be stored nor be left to the batch."""
+    ignored = ignored_columns(feedback.target, ignore_changes_in)
     if feedback.target.action == "insert":
         return Retest(stored=list(feedback.target.written))
-    return await _Planner(feedback).plan()
+    return await _Planner(feedback, ignored).plan()
 
 
 class _Planner:
-    def __init__(self, feedback: Feedback) -> None:
+    def __init__(self, feedback: Feedback, ignored: list[str]) -> None:
         self._feedback = feedback
         self._target = feedback.target
         self._statement = feedback.target.screened.statement
-        self._retest = Retest()
+        self._retest = Retest(ignored=ignored)
         self._fixed_parts: list[Fragment] = []
         self._joined_names: set[str] = set()
 
@@ -197,7 +202,7 @@ class _Planner:
 
     async def _watch_deletion(self) -> None:
         retest = self._retest
-        watching = Watching(self._feedback)
+        watching = Watching(self._feedback, retest.ignored)
         await watching.follow()
         retest.family = watching.family
         retest.unwatched = sorted(watching.unwatched)

@@ -34,6 +34,7 @@ class Portion:
         digests: The digests of `Retest.compared`.
         counts: The numbers of referring rows for `Retest.counted`.
         checksums: Those of `Retest.family`, between commas.
+        columns: The checksums of that family's single values. Release 0.8.0 stored none.
     """
 
     numbers: list[int] = field(default_factory=list)
@@ -42,6 +43,7 @@ class Portion:
     digests: list[str] = field(default_factory=list)
     counts: list[list[int]] = field(default_factory=list)
     checksums: list[str] = field(default_factory=list)
+    columns: list[str] = field(default_factory=list)
 
     def __len__(self) -> int:
         return max(map(len, vars(self).values()))

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Final, TypedDict
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final, NotRequired, TypedDict
 
 from adapters._database.batches.feedback import Feedback
 from adapters._database.rows.cascades import BLOCKING, Link
@@ -15,16 +15,33 @@ _Path = tuple[Link, ...]
 
 
 class Watched(TypedDict):
-    """Some columns of a table, with their types. `path` has the foreign keys that lead to it, by `key_name`."""
+    """Some columns of a table, with their types. `path` has the foreign keys that lead to it, by `key_name`.
+
+    `known` has all the columns that the table had, so that newer ones can be told. Release 0.8.0 did not store it.
+    """
 
     table: list[str]
     path: list[str]
     columns: dict[str, str]
+    known: NotRequired[list[str]]
 
 
 def key_name(key: ForeignKey) -> str:
     """Return a name for a foreign key. Not every database gives it one."""
     return f"{'.'.join(key.child)} ({', '.join(key.columns)})"
+
+
+async def add_known_columns(feedback: Feedback, family: Sequence[Watched]) -> None:
+    """Complete the choice of release 0.8.0, which watched every readable column that the batches cannot change."""
+    for watched in family:
+        schema, name = watched["table"]
+        table = await feedback.target.source.table((schema, name))
+        watched["known"] = [*watched["columns"], *feedback.disturbed_columns(table)]
+
+
+def readable_columns(table: Table) -> Collection[str]:
+    """Return the columns that the writer can compare."""
+    return table.columns if "select" in table.rights else table.visible
 
 
 class Watching:
@@ -35,11 +52,12 @@ class Watching:
         unwatched: The labels of the tables in which cascades reach further rows.
     """
 
-    def __init__(self, feedback: Feedback) -> None:
+    def __init__(self, feedback: Feedback, ignored: Collection[str]) -> None:
         self._feedback = feedback
+        self._ignored = ignored
         self._target = feedback.target
         self._endless: set[str] = set()
-        self.family = [self._watched(self._target.table, self._target.table.columns)]
+        self.family = [self._watched(self._target.table, self._counting(self._target.table))]
         self.unwatched: set[str] = set()
 
     async def follow(self) -> None:
@@ -60,10 +78,13 @@ class Watching:
             self._endless.add(child.root)
             self.unwatched.add(child.label)
         elif all(map(self._can_watch, path)) and len(self.family) < _PATHS_MAX:
-            names = child.columns if link.action == "delete" else child.key
+            names = self._counting(child) if link.action == "delete" else child.key
             self.family.append(self._watched(child, names, path))
         elif not is_blocking:  # otherwise the database refuses the batch
             self.unwatched.add(child.label)
+
+    def _counting(self, table: Table) -> list[str]:
+        return [name for name in table.columns if f"{table.label}.{name}" not in self._ignored]
 
     def _can_watch(self, link: Link) -> bool:
         if any(event.can_fill(link.key.columns) for event in self._feedback.events_in(link.child)):
@@ -88,10 +109,11 @@ class Watching:
         return is_plain and "select" in table.rights and all(link.is_visible for link in links)
 
     def _watched(self, table: Table, names: Iterable[str], path: _Path = ()) -> Watched:
-        readable = table.columns if "select" in table.rights else table.visible
+        readable = readable_columns(table)
         disturbed = self._feedback.disturbed_columns(table)
         return Watched(
             table=[table.schema, table.name],
             path=[key_name(link.key) for link in path],
             columns={name: table.columns[name].type for name in names if name in readable and name not in disturbed},
+            known=list(table.columns),
         )

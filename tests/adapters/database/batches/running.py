@@ -73,10 +73,10 @@ class Batched(Proposed):
         return Batched(SQL_TOOL.undo, call, await SQL_TOOL.undo.preview(call))
 
 
-async def propose(writer, sql, rows, key=None):
+async def propose(writer, sql, rows, key=None, **options):
     key = key or uuid.uuid4().hex[:24]
     call = Call(
-        args=SqlArguments(**in_batches(sql, rows)),
+        args=SqlArguments(**in_batches(sql, rows), **options),
         client=writer.client,
         settings=writer.client.settings,
         place="",
