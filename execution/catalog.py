@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, Protocol
 
-from execution.core._calls import shown_values
+from execution.core._calls import shown_values, undo_limits
 from execution.core._calls.order import WriteOrder
 from execution.core._plans import groups
 from execution.core._plans.readiness import Readiness
@@ -117,6 +117,11 @@ class UndoOutlook:
         """Whether it counts as final, although a person can have the earlier values put back."""
         return shown_values.is_on_request(self.note)
 
+    @property
+    def is_limited(self) -> bool:
+        """Whether it has an undo that may not restore everything. The note says what."""
+        return undo_limits.is_limited(self.note)
+
 
 class UndoSupport(Protocol):
     """How a plan undoes an intent's finished commands."""
@@ -149,12 +154,15 @@ class GroupSupport:
     preview: `preview(ports, proposal, params, now_ms)` reads what it would change.
     needs_person: given the call's own approval subject, says why the plan's approval does not cover it, if so.
     read_ahead: before a preview, gets the parameters of that call and the later ones, to read their objects together.
+    is_reproducible: `is_reproducible(proposal, params)` says, without I/O, whether the proposal still gives the frozen
+        values. An upgrade can change that.
     """
 
     obstacle: Callable[[Mapping[str, Any]], str]
     preview: Callable[[Ports, Proposal, Mapping[str, Any], int], Awaitable[CallPreview | CannotTell]]
     needs_person: Callable[[Mapping[str, Any]], str | None]
     read_ahead: Callable[[Ports, Sequence[Mapping[str, Any]]], Awaitable[None]] | None = None
+    is_reproducible: Callable[[Proposal, Mapping[str, Any]], bool] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from execution.core._calls import shown_values
+from execution.core._calls import shown_values, undo_limits
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.requests import NamedRequest
 from execution.core._plans.references import Reference
@@ -366,6 +366,11 @@ class CallView:
     def is_undone_on_request(self) -> bool:
         """Whether it counts as final, although a person can have the earlier values put back."""
         return shown_values.is_on_request(self.undo_note)
+
+    @property
+    def has_limited_undo(self) -> bool:
+        """Whether its undo may not restore everything. `undo_note` says what."""
+        return undo_limits.is_limited(self.undo_note)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

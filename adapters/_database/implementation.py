@@ -42,7 +42,7 @@ async def follow_database(client: Database) -> Followed | None:
     if client.abandoned.alert() is None:
         await sweep(client)
     if alert := client.abandoned.alert():
-        return Followed(obstacle=alert.cause, fix=alert.fix)
+        return Followed(obstacle=alert.cause, fix=alert.fix, is_outage=alert.condition == "unreachable")
     return await follow(client)
 
 

@@ -104,6 +104,8 @@ class Preview:
         difference: In a later preview, a sentence that says what has changed. The agent gets it if the state differs.
         timeout_s: How long the write may need, judging by what the preview measured; at most an hour. If that exceeds
             the write's own `timeout_s`, Remit journals it as the deadline, and `apply` gets it as `call.timeout_s`.
+        undo_limits: Sentences on what an undo will or may fail to restore. The page and the agent's status then do not
+            say that the write can be undone. They must not quote the system's content.
     """
 
     changes: ChangeList
@@ -119,6 +121,7 @@ class Preview:
     memo: Mapping[str, str] = field(default_factory=dict, repr=False)
     difference: str = ""
     timeout_s: float = 0.0
+    undo_limits: str = ""
 
 
 @dataclass(frozen=True)
@@ -268,11 +271,13 @@ class Followed:
             on the Activity page.
         obstacle: What the connector cannot follow by itself. It becomes the system's condition.
         fix: What a person should do about that.
+        is_outage: The obstacle is that the system cannot be reached, which can end without anyone's help.
     """
 
     changes: Mapping[str, str] = field(default_factory=dict)
     obstacle: str = ""
     fix: str = ""
+    is_outage: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -66,6 +66,7 @@ from execution.core._calls.check_fields import (
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
+from execution.core._calls.undo_limits import LIMITED
 from execution.core._decisions.outage import is_outage
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._plans.projection import Projection, active_projection
@@ -330,7 +331,8 @@ class ConnectorBinding(BoundIntent):
         if not changes.changes and changes.is_complete and not preview.is_provisional:
             fields[OUTLOOK_FIELD] = _NO_EFFECT
         elif self._has_undo and not any(change.irreversible for change in changes.changes):
-            fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable")))
+            note = f"{LIMITED} {mask_secrets(preview.undo_limits, secrets)}" if preview.undo_limits else ""
+            fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable", note=note)))
         changes = replace(changes, target=self.connector.target(call.settings))
         return show_changes(call, changes, fields=fields)
 

@@ -57,7 +57,7 @@ async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:
         return _UNKNOWN
     found = await find_change(env, saga.root, request.subject, advisory=True)
     if isinstance(found, CallRefusal) and found.code != TOO_LARGE:
-        return {"result": changed_call(found.position, runs_anyway=found.code == OTHER_DIFF)}
+        return {"result": changed_call(found.position, runs_anyway=found.code == OTHER_DIFF, code=found.code)}
     return {"result": UNCHANGED} if found is None else _UNKNOWN
 
 

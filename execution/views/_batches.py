@@ -52,6 +52,9 @@ def with_batch_status(view: CommandView, saga: SagaState, now_ms: int) -> Comman
     if progress is None or (saga.root.is_terminal and not has_stopped_early(saga.root)):
         return view
     is_stalled = now_ms - saga.attempts[-1].fenced_at_ms > _STALLED_MS
+    if is_stalled or (view.waiting_for and view.waiting_for.system):
+        # What held up the last recorded batch does not explain why no later one was recorded.
+        progress = replace(progress, waiting_for="")
     is_moving = view.state == State.RUNNING and not (is_stalled or view.blockers or view.ending or progress.waiting_for)
     shown = ProgressView(
         done=progress.done,

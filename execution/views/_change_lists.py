@@ -58,6 +58,14 @@ def describe_reversibility(calls: Sequence[CallView]) -> str:
     """Say how much of a plan could be undone. An undo is never undone, so there is nothing to say about it."""
     if is_undo(calls):
         return ""
+    limited = sum(call.has_limited_undo for call in calls)
+    if not limited:
+        return _describe_missing_undos(calls, promises_rest=True)
+    doubt = f"An undo may not restore everything of {limited:,} {plural('call', limited)}."
+    return f"{doubt} {_describe_missing_undos(calls, promises_rest=False)}".rstrip()
+
+
+def _describe_missing_undos(calls: Sequence[CallView], *, promises_rest: bool) -> str:
     final = sum(call.undo == Reversibility.FINAL for call in calls)
     if on_request := sum(is_on_request(call.undo_note) for call in calls):
         final -= on_request
@@ -69,11 +77,11 @@ def describe_reversibility(calls: Sequence[CallView]) -> str:
         return f"{final:,} {plural('call', final)} cannot be undone."
     staying = [change for call in calls if call.undo == Reversibility.STAYS for change in changes_of(call).changes]
     if not staying:
-        return "All can be undone."
+        return "All can be undone." if promises_rest else ""
     kinds = {change.kind for change in staying}
     count = sum(change.count for change in staying)
     what = f"{count:,} {plural(kinds.pop() if len(kinds) == 1 else 'change', count)}"
-    if all(call.undo == Reversibility.STAYS for call in calls):
+    if not promises_rest or all(call.undo == Reversibility.STAYS for call in calls):
         return f"{what} would stay after an undo."
     return f"All but {what} can be undone."
 

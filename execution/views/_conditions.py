@@ -8,7 +8,13 @@ from enum import StrEnum
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._decisions.outage import CREDENTIALS_REJECTED, LOGIN_REFUSED, SYSTEM_CHANGED, is_misconfigured
+from execution.core._decisions.outage import (
+    CREDENTIALS_REJECTED,
+    LOGIN_REFUSED,
+    SYSTEM_CHANGED,
+    UNREACHABLE,
+    is_misconfigured,
+)
 from execution.core._host_obstacles import CACHED, CHALLENGE
 from execution.proposal import NOBODY
 from execution.store._fleet.conditions import CONTACT, ConditionReport
@@ -93,7 +99,7 @@ class Condition:
     @property
     def is_usable(self) -> bool:
         """Whether the system responds, so that at most some calls are affected."""
-        return self.source != CONTACT
+        return self.source != CONTACT and self.code != UNREACHABLE
 
     @property
     def needs_person(self) -> bool:

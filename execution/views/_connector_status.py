@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
-from execution.catalog import Catalog
+from execution.catalog import Catalog, UndoOutlook
+from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import OUTLOOK_FIELD
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._calls.undo import undoes
@@ -63,12 +66,20 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
 def _sum(saga: SagaState) -> str:
     results = [parse_receipt(row.receipt).data for row in saga.members if row.kind is CommandKind.GATE and row.receipt]
     listed = signed_changes(results)
-    has_undo = any(OUTLOOK_FIELD in data for data in results) and not any(each.irreversible for each in listed.changes)
     sentences = [count_changes([listed])]
     if not listed.is_complete:
         sentences.append(listed.unlisted or "The approval page says what Remit cannot list.")
     if not undoes(saga.root) and listed.changes:
-        sentences.append("It can be undone." if has_undo else "It cannot be undone.")
+        sentences.append(_undo_sentence(results, listed))
     if listed.is_complete and listed.unlisted:
         sentences.append(listed.unlisted)
     return " ".join(sentences)
+
+
+def _undo_sentence(results: Sequence[Mapping[str, Any]], listed: ChangeList) -> str:
+    """Word the outlook that the approver signs."""
+    stored = next((data[OUTLOOK_FIELD] for data in results if OUTLOOK_FIELD in data), None)
+    if stored is None or any(each.irreversible for each in listed.changes):
+        return "It cannot be undone."
+    outlook = UndoOutlook(**json.loads(stored))
+    return outlook.note if outlook.is_limited else "It can be undone."

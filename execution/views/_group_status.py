@@ -14,6 +14,8 @@ from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import (
+    NOT_REPRODUCIBLE,
+    NOT_REPRODUCIBLE_MESSAGE,
     PARTLY_DONE,
     Reversibility,
     is_awaiting_restore_review,
@@ -51,6 +53,7 @@ _CAUSES: Final = {
     "reference_invalid": "The value from the earlier result is not valid for this tool.",
     "plan_damaged": "Its stored document is missing or was altered.",
     "not_undoable": "It cannot be undone.",
+    NOT_REPRODUCIBLE: NOT_REPRODUCIBLE_MESSAGE,
     TOO_LARGE: TOO_LARGE_MESSAGE,
     "tool_error": "The tool returned an error.",
 }

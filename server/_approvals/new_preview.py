@@ -17,6 +17,7 @@ from execution.core.states import ApprovalState
 from execution.store._access.renewals import access_end_ms
 from execution.store._reads.rechecks import forget_recheck
 from server._access.operation_errors import explain_refusals
+from server._approvals.notes import fails_any_preview
 from server._approvals.request import CustomApprovalScreen, RequestScreen
 from server._permissions.operators import approvers_for
 from server.exits import CommandFailed, ExitCode
@@ -33,6 +34,8 @@ async def new_preview_obstacle(at: Installation, shown: RequestScreen) -> str | 
         return "This proposal has no preview that can be made again."
     if not is_untouched(shown.saga):
         return "A part of it may have been written already."
+    if await at.store.read(lambda conn: fails_any_preview(conn, shown.saga, at.clock.now_ms())):
+        return "A new preview would fail too. Reject it, and have the agent propose it again."
     person = at.config.settings.operator.get(responsible_person(root))
     if person is not None and person.is_locked_out:
         return "The person for whom it was proposed no longer has access."

@@ -13,6 +13,7 @@ from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
 from execution.core._person import responsible_person
+from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core._plans.projection import ADVISORY_FIELD
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_receipt
@@ -41,6 +42,11 @@ _ASKED_AGAIN: Final = {
     "policy": "The configuration has changed since then.",
 }
 """Why an approval was voided, by the stored reason."""
+_NOT_BY_A_CHANGE: Final = {
+    NOT_REPRODUCIBLE: NOT_REPRODUCIBLE_MESSAGE,
+    "plan_damaged": "Its stored document is missing or was altered. The plan must be proposed again.",
+}
+"""Why a plan's comparison can fail although its system is as before. A new preview would fail in the same way."""
 _NO_ACCESS: Final = {
     Standing.WITHDRAWN: "the single sign-on provider has withdrawn their account or its sign-in",
     Standing.REFUSED: "the single sign-on provider refuses their account",
@@ -132,6 +138,11 @@ def is_too_outdated_to_run(conn: Connection, saga: SagaState, now_ms: int) -> bo
     return bool(change) and not _runs_anyway(saga, change)
 
 
+def fails_any_preview(conn: Connection, saga: SagaState, now_ms: int) -> bool:
+    """Whether the latest comparison found a fault of the plan itself, which a new preview cannot correct."""
+    return found_change(find_recheck(conn, saga.root.command_id, now_ms)).get("code") in _NOT_BY_A_CHANGE
+
+
 def _runs_anyway(saga: SagaState, change: dict[str, Any]) -> bool:
     if "call" in change:
         return bool(change["runs_anyway"])
@@ -142,6 +153,8 @@ def _runs_anyway(saga: SagaState, change: dict[str, Any]) -> bool:
 def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
     if not (change := found_change(find_recheck(conn, saga.root.command_id, now_ms))):
         return []
+    if cause := _NOT_BY_A_CHANGE.get(change.get("code", "")):
+        return [f"Call {change['call']} cannot run, so nothing is written. {cause}"]
     what = f"The diff of call {change['call']}" if "call" in change else "This diff"
     effect = "Without a new preview, nothing is written"
     if _runs_anyway(saga, change):

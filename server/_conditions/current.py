@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from execution.catalog import Catalog
 from execution.store._fleet import conditions
-from execution.store._fleet.conditions import ConditionReport
+from execution.store._fleet.conditions import CONTACT, ConditionReport
 from execution.store.connection import Connection
 from execution.views._conditions import Condition, reported_as
 from server._conditions.findings import WORDPRESS
@@ -17,7 +17,8 @@ from server._conditions.webhooks import webhook_conditions
 def current_conditions(catalog: Catalog, now_ms: int, conn: Connection) -> list[Condition]:
     """Return the condition of each system that does not work, and then the changes to systems that do."""
     recorded = [Condition.from_report(each) for each in conditions.load_all(conn) if _is_configured(catalog, each)]
-    failing = {each.system: each for each in recorded if not each.is_usable}
+    own_check_last = sorted(recorded, key=lambda each: each.source == CONTACT)  # it knows more than a job's report
+    failing = {each.system: each for each in own_check_last if not each.is_usable}
     for outage in current_outages(catalog, now_ms, conn):
         system = "/".join(filter(None, reported_as(catalog, outage.system)))
         condition = failing.get(system) or Condition.from_code(system, outage.code, outage.since_ms)

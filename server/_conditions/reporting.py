@@ -8,10 +8,12 @@ from execution.store._fleet.conditions import ConditionReport
 from server.installation import Installation
 
 
-async def report_change(at: Installation, system: str, place: str, *, source: str, cause: str, fix: str) -> None:
+async def report_change(
+    at: Installation, system: str, place: str, *, source: str, cause: str, fix: str, code: str = SYSTEM_CHANGED
+) -> None:
     """Record the change until `clear_change` is called with the same `source`. The texts must contain no secret."""
     report = ConditionReport(
-        system=system, place=place, source=source, code=SYSTEM_CHANGED, cause=cause, fix=fix, since_ms=at.clock.now_ms()
+        system=system, place=place, source=source, code=code, cause=cause, fix=fix, since_ms=at.clock.now_ms()
     )
     recorded = await at.store.read(lambda conn: conditions.find(conn, system, place, source))
     if not report.says_same_as(recorded):

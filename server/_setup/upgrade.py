@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_without_migrating, stored_version
 from server._connections.journal import check_switch
+from server._setup.older_commands import OlderCommands
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.intents.registry import build_catalog
@@ -45,13 +47,15 @@ class UpgradeCheck:
     """The result of an upgrade check.
 
     `schema`: the journal's schema, or None without a journal. `unfinished`: commands by definition. `known`: this
-    release's definitions. `unread`: commands whose stored plan this release cannot read.
+    release's definitions. `unread`: commands whose stored plan this release cannot read, or would refuse because it
+    derives other values from it. `precautions`: commands that it would run differently, by what to do about them.
     """
 
     schema: str | None
     unfinished: ByDefinition
     known: Collection[tuple[str, int]]
     unread: ByDefinition
+    precautions: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def unfinishable_commands(self) -> ByDefinition:
@@ -65,7 +69,7 @@ class UpgradeCheck:
 
     @property
     def ok(self) -> bool:
-        """Whether it is safe to upgrade now."""
+        """Whether this release can take over the journal and finish its commands. See also `precautions`."""
         return self.can_open_journal and not self.unfinishable_commands
 
     @property
@@ -80,6 +84,7 @@ class UpgradeCheck:
         return (
             *((newer,) if not self.can_open_journal else ()),
             *((_FINISH,) if self.unfinishable_commands else ()),
+            *(f"{advice}: {', '.join(ids)}." for advice, ids in sorted(self.precautions.items())),
             *((older,) if migrates else ()),
         )
 
@@ -97,6 +102,7 @@ class UpgradeCheck:
                 }
                 for (name, version), ids in sorted(self.unfinished.items())
             ],
+            "deal_with_first": sorted({each for ids in self.precautions.values() for each in ids}),
             "fixes": list(self.required_operator_steps),
         }
 
@@ -108,26 +114,33 @@ async def check_upgrade(config: Config) -> UpgradeCheck:
 
     def read_journal(conn: Connection) -> UpgradeCheck:
         unfinished = active_roots_by_definition(conn)
-        unread = {named: _unreadable_commands(conn, catalog.find(*named), ids) for named, ids in unfinished.items()}
+        schema = stored_version(conn)
+        older = OlderCommands(conn, catalog, config.settings, schema or HEAD)
+        unread: dict[tuple[str, int], list[str]] = defaultdict(list)
+        precautions: dict[str, list[str]] = defaultdict(list)
+        for named, ids in unfinished.items():
+            definition = catalog.find(*named)
+            if definition is None:
+                continue
+            intent = catalog.intents[definition.intent]
+            for root_id in ids:
+                is_readable = _can_read_plan(definition, frozen_params(conn, root_id))
+                if not is_readable or older.would_write_other_values(intent, root_id):
+                    unread[named].append(root_id)
+                    continue
+                for advice in older.precautions(intent, root_id):
+                    precautions[advice].append(root_id)
         return UpgradeCheck(
-            schema=stored_version(conn),
+            schema=schema,
             unfinished=unfinished,
             known=catalog.known_definitions,
-            unread={named: ids for named, ids in unread.items() if ids},
+            unread={named: tuple(ids) for named, ids in unread.items()},
+            precautions=dict(precautions),
         )
 
     await check_switch(config)
     found = await read_without_migrating(config.journal, read_journal)
     return found or UpgradeCheck(schema=None, unfinished={}, known=catalog.known_definitions, unread={})
-
-
-def _unreadable_commands(
-    conn: Connection, definition: SagaDefinition[Ports] | None, ids: Collection[str]
-) -> tuple[str, ...]:
-    """Return the commands whose frozen plan the definition cannot read."""
-    if definition is None:
-        return ()
-    return tuple(root_id for root_id in ids if not _can_read_plan(definition, frozen_params(conn, root_id)))
 
 
 def _can_read_plan(definition: SagaDefinition[Ports], params: str) -> bool:

@@ -7,6 +7,7 @@ import hashlib
 from collections.abc import Mapping
 from typing import Final
 
+from execution.core._decisions.outage import SYSTEM_CHANGED, UNREACHABLE
 from execution.policy.restrictions import ITSELF
 from execution.ports import Ports
 from execution.store._access import changes
@@ -60,7 +61,10 @@ class SchemaWatch:
             self._recorded[system, place] = followed.changes
         if followed.obstacle:
             fix = with_system_name(followed.fix, system)
-            await report_change(installation, system, place, source=_SOURCE, cause=followed.obstacle, fix=fix)
+            code = UNREACHABLE if followed.is_outage else SYSTEM_CHANGED
+            await report_change(
+                installation, system, place, source=_SOURCE, cause=followed.obstacle, fix=fix, code=code
+            )
         else:
             await clear_change(installation, system, place, source=_SOURCE)
 

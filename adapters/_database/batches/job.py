@@ -21,6 +21,7 @@ from adapters._database.batches.chunks import CHUNK_CHARS_MAX, CHUNK_ROWS_MAX
 from adapters._database.batches.ledger import Tally
 from adapters._database.batches.pacing import Pace
 from adapters._database.connection.client import Database
+from adapters._database.connection.errors import Contention
 from adapters._database.connection.replica_lag import replica_lag_s
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.prediction import COUNT_DIFFERS
@@ -31,10 +32,18 @@ from remit import Batch, Call, Progress, Rejected, Result, Unavailable
 _RACES: Final = (CHANGED, COUNT_DIFFERS)
 """Someone changed a row between two statements of a batch."""
 _SMALLER_MAY_WORK: Final = ("timeout", "outcome_differs")
+_SETBACKS_BEFORE_OUTAGE: Final = 2
+"""A smaller batch may get past a lack of memory. After that, the database's own error is reported as an outage."""
+_CONTENTION: Final = "a locked row or a busy database"
+_TOO_SLOW: Final = "the database, which finishes no batch in time, as when a row is locked"
 
 
 class _Setback(Exception):
     """The batch must be rolled back, and a smaller or later one may succeed."""
+
+    def __init__(self, waiting_for: str = "") -> None:
+        super().__init__(waiting_for)
+        self.waiting_for = waiting_for
 
 
 class Job(ABC):
@@ -89,14 +98,15 @@ class Job(ABC):
                     waiting = replace(self.pace, lag_polls=self.pace.lag_polls + 1)
                     return self._report(waiting, pacing.LAG_POLL_S, "a replica to catch up")
                 slower = self.pace.after_setback()
-                cause = "a locked row or a busy database" if slower.setbacks > 1 else ""
-                after_setback = self._report(slower, slower.backoff_s, cause)
+                after_setback = self._report(slower, slower.backoff_s)
                 source = RowSource(marker.session, catalog, sees_hidden=True, locks=True)
                 await self._prepare(source, marker, earlier)
                 pace = await self._work_in_time(marker)
                 self.tally.batches += 1
                 await self._commit(marker, Record(asdict(self.tally), self.call.command_id))
-        except _Setback:
+        except _Setback as setback:
+            if isinstance(after_setback, Batch) and slower.setbacks > 1:
+                return replace(after_setback, progress=replace(after_setback.progress, waiting_for=setback.waiting_for))
             return after_setback
         return self._report(pace, held_s=now_s() - began_s)
 
@@ -135,7 +145,13 @@ class Job(ABC):
         try:
             async with asyncio.timeout(self.pace.limit_s(round_trip_s)):
                 rows = await self._work(marker)
-        except (TimeoutError, Unavailable):
+        except TimeoutError:
+            raise _Setback(_TOO_SLOW) from None
+        except Contention:
+            raise _Setback(_CONTENTION) from None
+        except Unavailable:
+            if self.pace.setbacks >= _SETBACKS_BEFORE_OUTAGE:
+                raise
             raise _Setback from None
         except TooManyRows:
             if self.pace.rows > 1:
@@ -147,7 +163,7 @@ class Job(ABC):
             ) from None
         except Rejected as error:
             if (self.pace.rows > 1 or not self.pace.setbacks) and error.code in (*_RACES, *_SMALLER_MAY_WORK):
-                raise _Setback from None
+                raise _Setback(_TOO_SLOW if error.code == "timeout" else "") from None
             raise
         network_s = (marker.session.requests - earlier_requests) * round_trip_s
         return self.pace.after_batch(rows, now_s() - began_s, network_s)

@@ -79,10 +79,12 @@ async def _describe(
     reason = next(filter(None, (_undo_obstacle(write, sample, found.undo_bytes) for write, sample in writes)), "")
     lists = [await _list(database, write, sample, reason, is_for_agent=is_for_agent) for write, sample in writes]
     warnings = [NOT_ATOMIC, *found.warnings]
+    undo_limits = []
     for write, sample in writes:
         warnings += [*write.warnings, *map(_for_batches, sample.effects[0].warnings)]
         if not reason:
             warnings += write.invalid.warnings
+            undo_limits += [*write.invalid.warnings, *sample.effects[0].undo_limits]
     totals = [line for write in found.writes for line in write.survey.summary]
     notes = [*_notes(found, is_undoable=not reason), *(note for each in lists for note in each.notes)]
     if not effect.has_exact_counts:
@@ -100,6 +102,7 @@ async def _describe(
         facts=_facts(found),
         warning=" ".join([repeat_warning(runs), *dict.fromkeys(warnings)]).strip(),
         in_batches=True,
+        undo_limits=" ".join(dict.fromkeys(undo_limits)),
         memo=BATCHES_GUARD.memo(found.scope),
         timeout_s=_attempt_timeout_s(database, effect.rows),
     )

@@ -29,6 +29,7 @@ _ALERT_AFTER_S: Final = 30.0
 """A server that only restarts is usually back by then."""
 _NO_CONNECTION: Final = "No second connection could be opened."
 _NO_RESPONSE: Final = "A second connection got no confirmation, as when a pooler is full or a rollback takes long."
+_CONTINUES: Final = "Remit keeps trying, and continues by itself once the transaction has ended."
 _REFUSED: Final = "The server does not let Remit's login examine or end its own sessions."
 
 
@@ -38,6 +39,10 @@ class _Doubt:
 
     since_s: float
     reason: Unavailable
+
+    @property
+    def is_lasting(self) -> bool:
+        return _now_s() - self.since_s >= _ALERT_AFTER_S
 
 
 class Abandoned:
@@ -85,22 +90,24 @@ class Abandoned:
                 raise self.problem(transaction)
 
     def alert(self) -> Unavailable | None:
-        """Return the problem of a write that may hold rows, once it needs a person."""
-        problems = (self.problem(each) for each in self._doubts if each.locks_rows)
-        return next((each for each in problems if each.condition == "changed"), None)
+        """Return the problem of a write that may hold rows, once it has lasted long enough to tell a person."""
+        lasting = (each for each, doubt in self._doubts.items() if each.locks_rows and doubt.is_lasting)
+        return next(map(self.problem, lasting), None)
 
     def problem(self, transaction: Transaction) -> Unavailable:
         """Explain a write about which the server could not be asked."""
         doubt = self._doubts[transaction]
-        statement = Control.of(self._settings.kind).ending_statement(transaction.identity)
+        advice = Control.of(self._settings.kind).ending_advice(transaction.identity)
         if transaction in self._pending:
             event = "A write lost its connection, and Remit cannot confirm that its transaction has ended"
         else:
             event = "A write gets no response, and Remit cannot tell whether its connection still works"
+        # An outage ends by itself, however long it lasts. A right that was taken from the login does not come back.
+        needs_person = doubt.is_lasting and doubt.reason.cause == _REFUSED
         return Unavailable(
-            condition="changed" if _now_s() - doubt.since_s >= _ALERT_AFTER_S else "unreachable",
+            condition="changed" if needs_person else "unreachable",
             cause=f"{event}. Its rows may still be locked. {doubt.reason.cause}",
-            fix=f"Remit keeps trying. To free the rows now, have the database's administrator run `{statement}`",
+            fix=f"{_CONTINUES} To free the rows sooner, have the database's administrator {advice}",
             message=doubt.reason.message,
         )
 

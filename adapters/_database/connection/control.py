@@ -49,6 +49,11 @@ class Control(Part):
     def ending_statement(identity: Any) -> str:
         """Return the SQL with which an administrator can end it."""
 
+    @classmethod
+    def ending_advice(cls, identity: Any) -> str:
+        """Complete "have the administrator ..."."""
+        return f"run `{cls.ending_statement(identity)}`"
+
     @staticmethod
     async def overdue(session: Session) -> list[Hashable]:
         """Return the login's transactions, of any process, that have waited for their client beyond their limit."""

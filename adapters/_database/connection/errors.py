@@ -17,11 +17,19 @@ MESSAGE_CHARS_MAX: Final = 800
 
 
 class Failure(NamedTuple):
-    """What an error means. Another attempt may succeed after a transient one."""
+    """What an error means. Another attempt may succeed after a transient one.
+
+    `is_contention` says that another transaction was in the way.
+    """
 
     code: str
     message: str
     is_transient: bool
+    is_contention: bool = False
+
+
+class Contention(Unavailable):
+    """A lock wait, a deadlock or a serialization failure. The database itself works."""
 
 
 class Obstacle(Enum):
@@ -66,12 +74,14 @@ def translate(error: BaseException, settings: Settings) -> Rejected | Unavailabl
         return Rejected("invalid_sql", "The statement is not valid Unicode text.")
     if not isinstance(error, errors.driver_error):
         return Unavailable(message="All of Remit's connections to the database are in use.")
-    code, message, is_transient = errors.classify(error)
+    code, message, is_transient, is_contention = errors.classify(error)
     for secret in (settings.reader_password, settings.writer_password, settings.granter_password):
         if secret is not None and secret.get():
             message = message.replace(secret.get(), "[secret]")
     message = message[:MESSAGE_CHARS_MAX]
-    return Unavailable(message=message) if is_transient else Rejected(code, message)
+    if not is_transient:
+        return Rejected(code, message)
+    return Contention(message=message) if is_contention else Unavailable(message=message)
 
 
 def missing_marker_table(error: Rejected, settings: Settings) -> Unavailable | None:

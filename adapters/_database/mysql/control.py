@@ -64,6 +64,13 @@ class MysqlControl(Control):
     def ending_statement(identity: Any) -> str:
         return f"KILL CONNECTION {identity.number};"
 
+    @classmethod
+    def ending_advice(cls, identity: Any) -> str:
+        """Amazon's administrator may not kill other logins' sessions. Behind a tunnel, no host name would show that."""
+        return (
+            f"{super().ending_advice(identity)} or, on Amazon RDS and Aurora, `CALL mysql.rds_kill({identity.number});`"
+        )
+
     async def _is_server_of(self, thread: Thread) -> bool:
         if not self._server:
             found = await self._rows(f"SELECT {SERVER_AND_TIME} LIMIT 1; SHOW GLOBAL STATUS LIKE 'Uptime'")

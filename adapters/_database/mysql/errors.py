@@ -24,9 +24,12 @@ _OBSTACLES: Final = {
 _CLIENT_NUMBERS: Final = range(2000, 3000)
 _FIRST_SERVER_NUMBER: Final = 1000
 _PACKET_TOO_LARGE: Final = 1153
-_TRANSIENT_NUMBERS: Final = (
+_CONTENTION_NUMBERS: Final = (
     *(1205, 1213, 3572),  # a lock wait, a deadlock, NOWAIT
     *(1020, 1412, 1615),  # a row or a table changed under the transaction
+)
+_TRANSIENT_NUMBERS: Final = (
+    *_CONTENTION_NUMBERS,
     *(1021, 1037, 1041, 1203, 1226, 1461),  # no disk space, memory, connections or prepared statements
     *(1317, 1927, 4031),  # an administrator or a timeout ended the statement or the connection
     1836,  # the server is read-only
@@ -70,7 +73,7 @@ class MysqlErrors(Errors):
             or state.startswith(_TRANSIENT_STATES)
             or _READ_ONLY_SERVER.match(message) is not None
         )
-        return Failure(code, message, is_transient and code != "refused_by_trigger")
+        return Failure(code, message, is_transient and code != "refused_by_trigger", number in _CONTENTION_NUMBERS)
 
     def obstacle(self, error: MySQLError) -> Obstacle:
         """Return why the connection failed. The driver gives a refused certificate the number of any other failure."""

@@ -11,6 +11,7 @@ from adapters._database.connection.errors import Errors, Failure, Obstacle, code
 from adapters._database.settings import Settings
 
 _TRANSIENT_STATES: Final = ("08", "28", "3D", "40", "53", "55P03", "57P", "58", "25P03")
+_CONTENTION_STATES: Final = ("40", "55P03")
 _CODES: Final = {
     "57014": "timeout",
     "25P04": "timeout",
@@ -44,7 +45,12 @@ class PostgresqlErrors(Errors):
         """Return what the error means."""
         state = error.sqlstate or ""
         is_transient = state.startswith(_TRANSIENT_STATES) if state else isinstance(error, psycopg.OperationalError)
-        return Failure(code_by_prefix(_CODES, state), _message(error, self.settings), is_transient)
+        return Failure(
+            code_by_prefix(_CODES, state),
+            _message(error, self.settings),
+            is_transient,
+            state.startswith(_CONTENTION_STATES),
+        )
 
     def obstacle(self, error: psycopg.Error) -> Obstacle:
         """libpq gives a failed connection no SQLSTATE, so this reads the messages of PostgreSQL and its poolers."""

@@ -95,6 +95,7 @@ class UndoPolicies:
         if is_likely and not await self._holds(table, condition, [dict.fromkeys(table.columns)], overlay, ()):
             return doubt
         effect.warnings.append(doubt)
+        effect.undo_limits.append(doubt)
         return ""
 
     async def _holds(

@@ -219,6 +219,7 @@ def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False) -> Pr
         facts=_facts(found.effects),
         warning=" ".join(dict.fromkeys(warnings)),
         is_provisional=not earlier.is_exact,
+        undo_limits=" ".join(dict.fromkeys(limit for effect in found.effects for limit in effect.undo_limits)),
     )
 
 

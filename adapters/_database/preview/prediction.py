@@ -78,6 +78,7 @@ class Effect:
         adjusted: The assigned columns in which, as the page says, a trigger may store another value.
         notes: Sentences for the approver.
         warnings: Sentences for the approver that also keep a rule from approving.
+        undo_limits: Those of the warnings that are about an undo.
     """
 
     screened: Screened
@@ -98,6 +99,7 @@ class Effect:
     adjusted: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    undo_limits: list[str] = field(default_factory=list)
 
     @property
     def table(self) -> Table:

@@ -15,6 +15,7 @@ _CODES: Final = {
     "SQLITE_CONSTRAINT": "constraint_violated",
     "SQLITE_MISMATCH": "invalid_value",
 }
+_CONTENTION: Final = ("SQLITE_BUSY", "SQLITE_LOCKED")
 _TRANSIENT: Final = tuple(
     f"SQLITE_{name}" for name in ("BUSY", "LOCKED", "CANTOPEN", "IOERR", "FULL", "NOTADB", "PROTOCOL", "READONLY_")
 )
@@ -28,4 +29,6 @@ class SqliteErrors(Errors):
     def classify(self, error: sqlite3.Error) -> Failure:
         """Return what the error means."""
         state = getattr(error, "sqlite_errorname", "")
-        return Failure(code_by_prefix(_CODES, state), str(error), state.startswith(_TRANSIENT))
+        return Failure(
+            code_by_prefix(_CODES, state), str(error), state.startswith(_TRANSIENT), state.startswith(_CONTENTION)
+        )

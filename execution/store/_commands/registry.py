@@ -241,6 +241,11 @@ def frozen_params(conn: Connection, root_id: str) -> str:
     return str(conn.execute(select(C.params).where(C.command_id == root_id)).scalar())
 
 
+def stored_receipts(conn: Connection, root_id: str) -> list[str]:
+    """Return the receipts of a command's steps and gates. Works on older schemas too."""
+    return list(conn.scalars(select(C.receipt).where(C.root_id == root_id, C.receipt.is_not(None))))
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RootFilter:
     """Which roots to list; what is None or empty does not restrict. `since_ms` selects by creation."""

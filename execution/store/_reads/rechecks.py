@@ -55,9 +55,9 @@ def find_recheck(conn: Connection, command_id: str, now_ms: int) -> ReadRecord |
     return reads.find(conn, _PREFIX + command_id, now_ms)
 
 
-def changed_call(position: int, *, runs_anyway: bool) -> str:
+def changed_call(position: int, *, runs_anyway: bool, code: str = "") -> str:
     """Return the result for a plan whose call at this position is no longer as its preview shows it."""
-    return json.dumps({"changed": True, "call": position, "runs_anyway": runs_anyway})
+    return json.dumps({"changed": True, "call": position, "runs_anyway": runs_anyway, "code": code})
 
 
 def found_change(request: ReadRecord | None) -> dict[str, Any]:

@@ -337,6 +337,8 @@ def upgrade(
     ]
     shown = [render_table(["definition", "unfinished", f"release {installed_version()}"], rows)] if rows else []
     verdict = "It is safe to upgrade to this release." if found.ok else "This release cannot finish some commands."
+    if found.ok and found.precautions:
+        verdict = "Deal with some waiting commands before you upgrade."
     verdict = verdict if found.can_open_journal else "This release cannot open the journal."
     count = sum(map(len, found.unfinished.values()))
     Output(as_json).show(

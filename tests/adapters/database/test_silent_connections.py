@@ -16,6 +16,7 @@ import pytest
 from adapters._database import connector
 from adapters._database.connection import abandoned, server_session, silence
 from remit import Rejected, Unavailable
+from server.doctor.outages import recorded_conditions
 from tests.adapters.database.batches import running as batches
 from tests.adapters.database.distance import relayed
 from tests.adapters.database.migrating import running
@@ -168,7 +169,14 @@ async def test_an_operator_hears_of_rows_that_remit_cannot_free(db, tmp_path, mo
         cut = cut_once_locked(db, is_outage=True, resets_client=True)
         await agent.desk.approve(proposed)
         await status_saying(agent, proposed, "administrator")
-        assert "may still be locked" in await agent.follow()
+        advice = await agent.follow()
+        assert "may still be locked" in advice
+        assert ("CALL mysql.rds_kill(" in advice) == db.is_mysql
+        waiting = await status_saying(agent, proposed, "administrator")
+        assert "unreachable" in waiting["say_to_user"]
+        assert "a change" not in waiting["say_to_user"]
+        (condition,) = await recorded_conditions(agent.installation)
+        assert (condition.state, condition.needs_person) == ("unreachable", False)
         cut.is_outage = False
         assert (await agent.ended(proposed))["state"] == "SUCCESS"
         assert await agent.follow() == ""

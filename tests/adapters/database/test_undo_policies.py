@@ -1,9 +1,15 @@
 """A page promises an undo only as far as row security will allow it."""
 
+import asyncio
+
 import pytest
 
-from tests.adapters.database.batches.running import items, propose
-from tests.adapters.database.writing import Writer, dump
+from tests.adapters.database.batches.running import in_batches, items, propose
+from tests.adapters.database.writing import Writer, arguments, dump
+from tests.server.console.visitor import text
+from tests.server.wrapping.console import operating
+from tests.support.connectors import call, connected
+from tests.support.database.writes import TOOL, home_for
 
 pytestmark = pytest.mark.services
 ORGS = """
@@ -73,3 +79,19 @@ async def test_both_pages_count_the_rows_that_a_policy_keeps_from_an_undo(pg, sq
     pg.sql("DROP POLICY limited ON item")
     await change.undo()
     assert pg.sql("SELECT count(*), sum(n) FROM item") == [(200, 0)]
+
+
+async def test_the_agent_is_promised_no_more_of_an_undo_than_the_page_is(pg, tmp_path):
+    secured(pg, items(200) + ORGS, "item", f"FOR INSERT WITH CHECK ({ENDS})")
+    pg.sql("""ALTER TABLE member ENABLE ROW LEVEL SECURITY; CREATE POLICY everyone ON member USING (true);
+    CREATE POLICY limited ON member AS RESTRICTIVE FOR INSERT WITH CHECK (has_member(org))""")
+    desk = await asyncio.to_thread(home_for, pg, tmp_path)
+    async with connected(desk) as agent, operating(desk) as operator:
+        counted = await agent.propose(TOOL, in_batches("DELETE FROM item", 200))
+        assert "an undo cannot restore 120 rows of item" in counted["say_to_user"]
+        doubtful = await agent.propose(TOOL, arguments("DELETE FROM member WHERE id = 1"))
+        plan = await agent.plan(call(TOOL, **arguments("DELETE FROM member WHERE id = 2")))
+        for status in (counted, doubtful, plan):
+            assert "An undo may not restore everything" in status["say_to_user"]
+            assert "can be undone" not in status["say_to_user"]
+            assert "undo may be incomplete" in text(await operator.proposal(status))

@@ -15,6 +15,9 @@ from server._setup.upgrade import alert_about_stranded
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.integration.world import PROPOSER, CountedIds, World, proposal
+from tests.support.connectors import connected
+from tests.support.database.tickets import CLEAN_UP, CREDIT
+from tests.support.database.tickets import shop as shop
 from tests.support.desk import Desk
 
 NAME = "SEO_ARTICLE_PUBLISH"
@@ -86,6 +89,20 @@ async def test_upgrade_check_reads_another_schema_version_without_migrating(
         assert said.document["schema"] == {"journal": schema, "release": HEAD}
         assert told in said.document["fixes"][0]
         assert conn.execute("SELECT version_num FROM alembic_version").fetchone() == (schema,)
+
+
+@pytest.mark.slow
+async def test_upgrade_check_names_the_waiting_commands_that_would_run_differently(shop) -> None:
+    async with connected(shop) as agent:
+        undo = await agent.propose_undo(await agent.run("shop_sql", CREDIT))
+        await agent.propose("shop_sql", CLEAN_UP)
+    assert (await shop.asks("upgrade", "--check")).document["deal_with_first"] == []
+    with closing(sqlite3.connect(shop.home / "remit.db")) as conn, conn:
+        conn.execute("UPDATE alembic_version SET version_num = '0018'")
+    said = await shop.asks("upgrade", "--check")
+    assert (said.code, said.document["deal_with_first"]) == (0, [undo["command_id"]])
+    shown = (await shop.asks("upgrade", "--check", as_json=False)).stdout
+    assert ("It is safe" in shown, undo["command_id"] in shown) == (False, True)
 
 
 async def test_upgrade_check_passes_for_an_unused_home(desk: Desk) -> None:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.catalog import CallPreview, GroupSupport
+from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import CannotTell, require_value
 from execution.ports import Ports
@@ -16,7 +17,7 @@ from execution.ports._live_post import LivePost
 from execution.ports._post_fields import changed_fields
 from execution.ports._site_extras import ReadsAhead
 from execution.ports._site_parts import MEDIA, UNSAVABLE, part_kind
-from execution.proposal import Proposal
+from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
@@ -32,7 +33,6 @@ from execution.sagas.publishing._site.visibility import visibility_notes
 from execution.sagas.publishing.params import PublishParams, guarded_stamps
 from execution.text._line_diff import unified_diff
 
-_OTHER_TEXT: Final = "The plan cannot show the exact text of this edit. Propose the edit by itself."
 _OWN_APPROVAL: Final = {
     "revision": "An editor changed the draft of this edit.",
     "losses": "The site drops or changes part of this edit.",
@@ -62,17 +62,28 @@ async def _read_ahead(ports: Ports, calls: Sequence[Mapping[str, Any]]) -> None:
         await site.read_ahead([each["post_id"] for each in alike if str(each.get("post_id")).isdecimal()])
 
 
+def _frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
+    """Make the edit's text from its proposal again. Return None if that is not the text that was frozen."""
+    params = PublishParams.of(frozen)
+    try:
+        if params.undoes:
+            content = (proposal.content or b"").decode()
+        else:
+            content = edited_text(LivePost.from_json(proposal.base or {}), proposal).content.html
+    except IntakeRefused:
+        return None
+    return content if hashlib.sha256(content.encode()).hexdigest() == params.content_sha256 else None
+
+
 async def _preview(
     ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
 ) -> CallPreview | CannotTell:
     """The texts of a call are stored only when its turn comes, so they are made from its proposal again."""
     params, base = PublishParams.of(frozen), LivePost.from_json(proposal.base or {})
-    if params.undoes:
-        content = (proposal.content or b"").decode()
-    else:
-        content = (await asyncio.to_thread(edited_text, base, proposal)).content.html
-    if hashlib.sha256(content.encode()).hexdigest() != params.content_sha256:
-        return CallPreview(findings=(CheckFinding(code="not_plannable", where="content", detail=_OTHER_TEXT),))
+    content = await asyncio.to_thread(_frozen_text, proposal, frozen)
+    if content is None:
+        finding = CheckFinding(code=NOT_REPRODUCIBLE, where="content", detail=NOT_REPRODUCIBLE_MESSAGE)
+        return CallPreview(findings=(finding,))
     if is_part_edit(frozen):
         findings, notes = await part_findings(ports, params, base.content, content), list[str]()
         if isinstance(findings, CannotTell):
@@ -151,5 +162,9 @@ def _needs_person(subject: Mapping[str, Any]) -> str | None:
 
 
 EDITS_IN_GROUPS: Final = GroupSupport(
-    obstacle=_obstacle, preview=_preview, needs_person=_needs_person, read_ahead=_read_ahead
+    obstacle=_obstacle,
+    preview=_preview,
+    needs_person=_needs_person,
+    read_ahead=_read_ahead,
+    is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )

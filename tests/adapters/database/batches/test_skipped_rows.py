@@ -67,7 +67,7 @@ async def test_a_clean_up_that_deletes_nothing_says_so_and_can_be_finished(db, t
 
         waiting = await agent.propose(TOOL, in_batches(CLEAN_UP, 40) | {"ignore_changes_in": ["device.last_seen"]})
         assert waiting["state"] == "AWAITING_APPROVAL"
-        assert "the preview has a warning" in waiting["approval"]["why_manual"]
+        assert "rules do not apply" in waiting["approval"]["why_manual"]
         assert "Changes in device.last_seen do not count" in await agent.page(waiting)
         done = await run_despite(agent, db, waiting, HEARTBEAT)
         assert (done["state"], done["verified"], devices(db)) == ("SUCCESS", True, [])
