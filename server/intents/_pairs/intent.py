@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from execution.api._compare import plain_diff
 from execution.api._restored_calls import has_only_placeholders, read_for_restore
@@ -33,7 +33,7 @@ from server.intents._pairs.preview import preview_call
 from server.intents._pairs.restore import listed
 from server.intents._pairs.table import Tool
 from server.intents._pairs.watch import NOT_READABLE, PairWatch, readings_of
-from server.intents._pairs.write import changed_since_page, prepare_write
+from server.intents._pairs.write import Prepare, changed_since_page, prepare_write
 from server.intents.declared._call_warnings import with_warnings
 from server.intents.declared._current import CHANGED_MESSAGE
 from server.intents.declared._watch import CHANGED
@@ -56,8 +56,8 @@ def with_pairs(intent: WatchedIntent, tool: Tool, reads: Mapping[str, Tool]) -> 
     checks = [each for each in intent.checks if each.name != CHANGED]
     checks.append(Check(CHANGED, test, message=CHANGED_MESSAGE, until=intent.all_steps[0].name))
     step = intent.all_steps[0]
-    assert step.prepare is not None, "every declared step prepares its request"
-    step = replace(step, prepare=partial(prepare_write, watch, step.prepare))
+    own_prepare = cast("Prepare", step.prepare)  # that of a declared step is always asynchronous
+    step = replace(step, prepare=partial(prepare_write, watch, own_prepare))
     if not any(pair.is_guarded for pair in tool.pairs):
         return replace(intent, checks=checks, steps=[step])
     options = {each.name: getattr(intent, each.name) for each in fields(intent) if each.init}

@@ -174,9 +174,11 @@ def _guarded(
         data[GUARD_FIELD] = state.call.terms.to_document()
         data[state_field(NAME)] = readings[NAME].digest
     data |= _shown_values(state, earlier, reading, ctx)
-    warnings = [data.get(WARNING_FIELD), page and page.warning, *_new_warnings(state, ctx)]
-    if any(warnings):
-        data[WARNING_FIELD] = " ".join(filter(None, warnings))
+    warnings = _new_warnings(state, ctx)
+    if page is not None:
+        warnings.insert(0, page.warning)
+    if warnings:
+        data[WARNING_FIELD] = " ".join([data.get(WARNING_FIELD, ""), *warnings]).lstrip()
     if earlier.may_interfere:
         data[FOLLOWS_FIELD] = True
     is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing

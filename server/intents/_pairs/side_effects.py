@@ -49,7 +49,7 @@ def _other_fields(item: Any, written: list[WrittenField], ignored: list[str]) ->
     """Return the fields that the call does not set. Those of a group such as `fields` count one by one."""
     if not isinstance(item, dict):
         return {WHOLE: steady(item, ignored, by_id=False)}
-    others = steady(item, ignored, by_id=False)
+    others: dict[str, Any] = steady(item, ignored, by_id=False)
     own_labels = {each.label for each in written}
     for source in {name for each in written for name in each.sources}:
         group = others.pop(source, None)
