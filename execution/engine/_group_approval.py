@@ -35,7 +35,7 @@ from execution.core._plans.same_finding import covers_turn, is_provisional, repl
 from execution.core.command import Approval, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
-from execution.core.outcomes import CannotTell
+from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._group_preview import CHANGED, DIFF, NOTHING_READ, Preview
@@ -142,6 +142,21 @@ def _approve(
         "plan_content_hash": signed.content_hash,
     }
     draft.note(request.command_id, FactType.APPROVED, body)
+
+
+def planned_results(conn: Connection, root_id: str) -> Mapping[str, Receipt]:
+    """Return what a plan's page showed for one of its calls, by gate."""
+    root = registry.find(conn, root_id)
+    link = None if root is None else link_of(root)
+    if link is None:
+        return {}
+    try:
+        group = registry.load_saga(conn, link.group_id)
+        approval = next(each for each in group.approvals if each.approval_id == progress_of(group).approval_id)
+        preview = load_document(conn, parse_params(approval.subject)["steps"][link.position - 1]["preview"])
+    except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # only in an altered journal
+        return {}
+    return Preview.of(preview).receipts if preview else {}
 
 
 def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evidence | None:

@@ -21,18 +21,20 @@ from execution.api.model import Check, Compensation, Intent, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import Place
 from execution.core._calls.attachments import SEALED, opened_receipt, seal_receipt
+from execution.core._calls.check_fields import STATE_FIELD
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
+from execution.engine._group_approval import planned_results
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.preview import preview_call
 from server.intents._pairs.restore import listed
 from server.intents._pairs.table import Tool
-from server.intents._pairs.watch import NOT_READABLE, PairWatch, readings_of
+from server.intents._pairs.watch import NOT_READABLE, PLANNED, PairWatch, readings_of
 from server.intents._pairs.write import Prepare, changed_since_page, prepare_write
 from server.intents.declared._call_warnings import with_warnings
 from server.intents.declared._current import CHANGED_MESSAGE
@@ -120,7 +122,19 @@ class _PairedBinding(WatchedBinding):
         gate = self.gate_name(CHANGED)
         if check.name == CHANGED and gate in context.previewed:
             context = replace(context, receipts={gate: context.previewed[gate], **context.receipts})
+        elif check.name == CHANGED and context.plan_id and gate not in context.receipts:
+            context = await self._with_planned_result(ports, context)
         return await super()._run_check(check, ports, context)
+
+    async def _with_planned_result(self, ports: Ports, context: StepContext) -> StepContext:
+        """At its turn, a call is previewed again. It must keep to the terms that the plan's page has promised."""
+        if ports.journal is None:
+            return context
+        planned = await ports.journal.read(partial(planned_results, root_id=context.root_id))
+        result = planned.get(self.gate_name(CHANGED))
+        if result is None or STATE_FIELD not in result.data:
+            return context
+        return replace(context, receipts={**context.receipts, PLANNED.upper(): result})
 
     async def read_approved_state(self, ctx: AnyContext, ports: Ports, context: StepContext) -> Readings:
         state = await self.watch.read_state(ctx, is_patient=True)

@@ -38,7 +38,7 @@ from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, fol
 from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.responses import FAILED, NotShown
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
-from server.intents._pairs.watch import PairWatch, not_readable
+from server.intents._pairs.watch import PLANNED, PairWatch, not_readable
 from server.intents.declared._declared_changes import changes_field
 from server.intents.declared._fields.references import plain_name, title_of, values_at
 from server.intents.declared._outlook import outlook_field
@@ -58,23 +58,31 @@ async def preview_call(watch: PairWatch, inverse: PairInverse, ctx: DeclaredCont
     call = watch.call_of(ctx)
     if call is None:
         return True
-    signed = ctx.results.get(ctx.step)
+    signed = ctx.results.get(ctx.step) or ctx.results.get(PLANNED)
     if signed is None:
         return own_result(ctx, await _first_preview(watch, inverse, call, ctx))
     if STATE_FIELD not in signed.data:  # it has no diff that could be outdated
         return own_result(ctx, signed.data)
+    return own_result(ctx, await _later_preview(watch, inverse, call, ctx))
+
+
+async def _later_preview(
+    watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext
+) -> dict[str, Any]:
+    """Preview a call again, under the terms that were signed. Raises Unprepared."""
     projection = active_projection()
     is_plan_starting = projection is not None and projection.stage == "start"
-    fetch = watch.fetch_patiently if is_plan_starting else watch.fetch
+    is_plan_running = is_plan_starting or PLANNED in ctx.results
+    fetch = watch.fetch_patiently if is_plan_running else watch.fetch
     try:
         state, page = await fetch(call, ctx)
     except NotShown as error:
-        if not is_plan_starting:  # a plan ends at a result that differs, but would retry an error
+        if not is_plan_running:  # a plan ends at a result that differs, but would retry an error
             raise not_readable(error) from None
-        return own_result(ctx, _unread(call, ctx, str(error)))
+        return _unread(call, ctx, str(error))
     if not call.terms.is_former:
         state = state.under(renewed_terms(state, ctx))
-    return own_result(ctx, _describe(state, page, inverse, ctx))
+    return _describe(state, page, inverse, ctx)
 
 
 async def _first_preview(

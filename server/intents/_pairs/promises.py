@@ -31,6 +31,7 @@ def renewed_terms(state: ObjectState, ctx: DeclaredContext) -> Terms:
     """Return the call's terms with the values of this reading. In a plan, earlier calls may have changed them."""
     return replace(
         state.call.terms,
+        is_whole=state.call.terms.is_whole or state.is_part,
         identity=state.identity,
         list_length=state.list_length,
         conditions=_conditions(state, ctx),

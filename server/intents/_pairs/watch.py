@@ -27,6 +27,8 @@ from server.intents.declared.models import settings_scope
 from server.intents.declared.operations import DeclaredContext
 
 NOT_READABLE: Final = "object_not_readable"
+PLANNED: Final = "planned"
+"""At a call's turn in a plan, the name of the result that the plan's page showed."""
 READ_PAUSES_S: Final = (0.5, 1.0, 2.0, 4.0, 8.0, 8.0, 8.0, 8.0, 8.0, 8.0)
 """The pauses between the reads of an approved call. A tool's error does not say whether it will pass."""
 _NAME_CHARS_MAX: Final = 72
@@ -44,7 +46,7 @@ class PairWatch:
 
     def call_of(self, ctx: DeclaredContext) -> PairedCall | None:
         """Return the call with the terms of its page, or None if no pair applies."""
-        signed = ctx.results.get(CHANGED)
+        signed = ctx.results.get(CHANGED) or ctx.results.get(PLANNED)
         terms = Terms(accepted_at_ms=ctx.accepted_at_ms) if signed is None else Terms.signed_in(signed.data)
         return paired_call(self.tool, ctx.args.arguments, terms)
 

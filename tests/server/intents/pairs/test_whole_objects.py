@@ -8,7 +8,7 @@ import pytest
 from tests.server.console.visitor import text
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, serving, undo
+from tests.server.wrapping.profiled import approved, plan, serving, undo
 from tests.server.wrapping.selections import key_file
 from tests.support.wrapping.tracker import ISSUE, PAIR, comment, delete, page, update
 from tests.support.wrapping.tracker import tracker as tracker
@@ -100,6 +100,21 @@ async def test_a_value_on_the_page_is_sent_as_the_condition(desk, tracker, actio
         waiting = await agent.propose(*update(2, state="closed"))
         tracker.edit(2, other={"head": {"sha": head[::-1]}})
         assert ((await approved(agent, waiting))["state"], tracker.issue(2)["state"]) == ("FAILED", "open")
+
+
+async def test_a_call_in_a_plan_keeps_the_terms_of_the_plans_page(desk, tracker):
+    tracker.set(has_load=True)
+    async with serving(desk) as agent:
+        calls = [{"tool": "propose_bugs_delete_issue", "arguments": {"issue_number": number}} for number in (1, 2)]
+        waiting = await agent.settled(await agent.send("propose_plan", {"title": "Tidy", "calls": calls}))
+        tracker.set(has_load=False)
+        for number in (1, 2):  # two reads at a call's turn would now take the field for a steady one
+            tracker.edit(number, other={"load": 3})
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+
+        tracker.set(edits_during_write={"4": {"other": {"id": 7000}}})
+        assert (await plan(agent, "Renumbered", [comment(3), comment(4)]))["state"] != "SUCCESS"
+    assert [tracker.issue(number)["comments"] for number in (3, 4)] == [["Bye"], []]
 
 
 async def test_passing_errors_neither_end_a_call_nor_hide_its_write(desk, tracker):
