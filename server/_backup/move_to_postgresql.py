@@ -10,11 +10,12 @@ from typing import Final
 import tomlkit
 
 from _remit import files
-from capabilities.keyfile import PRIVATE_MODE, replace_file
+from capabilities.keyfile import replace_file
 from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
 from server._connections.journal import mark_postgresql
 from server.app import open_installation
+from server.configuration._secret_files import save_secret
 from server.configuration._urls import has_password
 from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
 from server.configuration.settings import DatabaseSection
@@ -83,9 +84,7 @@ def _append_database_config(config: Config, url: str) -> None:
     if config.database_override is not None and config.database_override.url_file:
         section = {"url_file": config.database_override.url_file}
     elif has_password(url):
-        config.path(URL_FILE).parent.mkdir(mode=0o700, exist_ok=True)
-        replace_file(config.path(URL_FILE), f"{url}\n".encode(), mode=PRIVATE_MODE)
-        section = {"url_file": URL_FILE}
+        section = {"url_file": save_secret(config.home, ("database", "url_file"), URL_FILE, f"{url}\n".encode())}
     path = (config.home / CONFIG_NAME).resolve()
     raw = path.read_bytes()
     encoding = files.encoding_of(raw)

@@ -56,7 +56,7 @@ def obstacles(config: Config) -> Iterator[str]:
 def _clusters_with_own_sign_in(config: Config) -> Iterator[str]:
     """A copied context that names a plugin or a token file would let this account choose what the service uses."""
     for name in config.settings.intent:
-        copies = (config.home.glob(f"secrets/{name}.{key}") for key in ("credential", f"{KUBECONFIG_SECRET}*"))
+        copies = (config.home.glob(f"secrets/{name}.{key}") for key in ("credential*", f"{KUBECONFIG_SECRET}*"))
         if any(re.search(rb'"(exec|tokenFile)": ', file.read_bytes()) for files in copies for file in files):
             yield name
 

@@ -10,12 +10,12 @@ from typing import Any, Final
 from urllib.parse import urlsplit, urlunsplit
 
 from capabilities.identifiers import is_segment
-from capabilities.keyfile import PRIVATE_MODE, replace_file
 from capabilities.resources import AGENT_PREFIX
 from execution.store._commands import outcome_queue
 from execution.store.connection import Connection
 from server._people.operator_config import edit_config
 from server._permissions.person_limits import bot_agent
+from server.configuration._secret_files import delete_unused_secret, save_secret
 from server.configuration._urls import is_safe_url
 from server.configuration.loader import ConfigError, load_settings_as_written
 from server.configuration.settings import Settings
@@ -105,11 +105,10 @@ def _current_secret(at: Installation, agent: str, key: str) -> str:
 async def save_webhook(at: Installation, webhook: PreparedWebhook, *, by: str) -> None:
     """Post the agent's outcomes there from now on, including those that wait for a retry. Raises CommandFailed."""
     keys: dict[str, Any] = {"host": webhook.host, "private": webhook.private}
-    at.config.path("secrets").mkdir(mode=0o700, exist_ok=True)
     for key, value in webhook.secrets.items():
-        file = _file_name(webhook.agent, key)
-        replace_file(at.config.path(file), f"{value}\n".encode(), mode=PRIVATE_MODE)
-        keys[f"{key}_file"] = file
+        setting = ("webhook", webhook.agent, f"{key}_file")
+        usual = _file_name(webhook.agent, key)
+        keys[f"{key}_file"] = save_secret(at.config.home, setting, usual, f"{value}\n".encode())
     edit_config(at.config.home, lambda document, _: edit_section(document, webhook.agent, keys), by=by)
     await resume_deliveries(at, webhook.agent)
 
@@ -127,13 +126,15 @@ async def resume_deliveries(at: Installation, agent: str) -> None:
 async def remove_webhook(at: Installation, agent: str, *, by: str) -> bool:
     """Remove the webhook and its undelivered events. Return whether there was one. Raises CommandFailed."""
     principal = AGENT_PREFIX + agent
-    is_configured = agent in load_settings_as_written(at.config.home).webhook
-    if not is_configured and principal not in await at.store.read(outcome_queue.receivers):
+    section = load_settings_as_written(at.config.home).webhook.get(agent)
+    if section is None and principal not in await at.store.read(outcome_queue.receivers):
         return False
     edit_config(at.config.home, lambda document, _: edit_section(document, agent, None), by=by)
     await at.store.transact(partial(outcome_queue.remove_receiver, principal=principal), locks=outcome_queue.LOCKS)
     for key in ("url", "secret", "header"):
-        at.config.path(_file_name(agent, key)).unlink(missing_ok=True)
+        usual = _file_name(agent, key)
+        # A header that a later `webhook set` dropped is still in its usual file.
+        delete_unused_secret(at.config.home, getattr(section, f"{key}_file", None) or usual, usual)
     return True
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from capabilities.keyfile import create_private_file
 from server._people.operator_config import edit_config
+from server.configuration._secret_files import is_in_use
 from server.configuration.settings import Settings
 
 
@@ -43,12 +44,18 @@ def _save_secret(home: Path, name: str, value: str, undo: ExitStack) -> str:
     folder = home / "secrets"
     content = f"{value}\n".encode()
     names = itertools.chain([name], (f"{name}.{number}" for number in itertools.count(2)))
-    file = next(each for each in map(folder.joinpath, names) if not each.exists() or each.read_bytes() == content)
+    file = next(each for each in map(folder.joinpath, names) if _is_free_or_holds(home, each, content))
     if not file.exists():
         folder.mkdir(mode=0o700, exist_ok=True)
         create_private_file(file, content)
         undo.callback(file.unlink)
     return f"secrets/{file.name}"
+
+
+def _is_free_or_holds(home: Path, file: Path, content: bytes) -> bool:
+    if file.exists():
+        return file.read_bytes() == content
+    return not is_in_use(home, file)  # the table that names it would send this secret to its own system
 
 
 def _apply(

@@ -28,6 +28,7 @@ from server._clients.servers import _without_toml_tables
 from server._history.lookup import saga_of
 from server._repair.apply_act import apply_signed_act
 from server._rules.rules import RuleView, list_rules, revoke_rule
+from server.configuration._secret_files import is_in_use
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, parse_settings
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
@@ -120,16 +121,16 @@ async def _cancel_commands(who: ActingOperator, name: str) -> None:
 
 def _own_files(config: Config, name: str) -> list[Path]:
     """Return the server's file, secrets and sign-ins, if they are in the home and nothing else uses them."""
-    settings = config.settings.model_dump()
-    section = settings["intent"].pop(name)
+    section = config.settings.intent[name].model_dump()
     own = [config.path(each) for each in (section["file"], *_file_settings(section)) if each]
     own += config.home.glob(f"secrets/{name}.env_*")  # also variables that the server no longer gets
-    shared = {config.path(each) for each in _file_settings(settings)}
+    shared: set[Path] = set()
     for other in config.settings.intent:
         with suppress(ConfigError):
             files = [stored.file for _, stored in sign_ins_of(config, other)]
             (own.extend if other == name else shared.update)(files)
-    return sorted({path for path in own if path not in shared and path.resolve().is_relative_to(config.home.resolve())})
+    in_home = {path for path in own if path.resolve().is_relative_to(config.home.resolve())}
+    return sorted(path for path in in_home - shared if not is_in_use(config.home, path, except_by=("intent", name)))
 
 
 def _settings_without(config: Config, name: str) -> str:

@@ -14,7 +14,8 @@ from server._sso.accounts import linked_people
 from server._sso.approvers import link_of
 from server._sso.provider import connect, delete_refresh_token, sso_of
 from server.configuration._limit_keys import LIMIT_KEYS
-from server.configuration._sso.memberships import read_memberships, write_private_file
+from server.configuration._secret_files import delete_unused_secret, save_secret
+from server.configuration._sso.memberships import read_memberships
 from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
 from server.configuration._system_limits import limits_for
 from server.configuration.loader import Config
@@ -112,8 +113,8 @@ def save_section(config: Config, section: SsoSection, secret: str | None) -> Non
         if not group["read_only"]:
             del group["read_only"]
     if secret is not None:
-        write_private_file(config.home, SECRET_FILE, secret.encode())
-        keys["client_secret_file"] = SECRET_FILE
+        setting = ("sso", "client_secret_file")
+        keys["client_secret_file"] = save_secret(config.home, setting, SECRET_FILE, secret.encode())
 
     def edit_document(document: Any, settings: Settings) -> None:
         document["sso"] = keys
@@ -130,7 +131,7 @@ def unlink_person(config: Config, name: str) -> None:
 
 def turn_off(config: Config) -> None:
     """Unlink everyone, and delete `[sso]` and its secrets. Raises CommandFailed."""
-    sso_of(config.settings)
+    section = sso_of(config.settings)
     accounts = read_memberships(config.home)
 
     def edit_document(document: Any, settings: Settings) -> None:
@@ -139,7 +140,7 @@ def turn_off(config: Config) -> None:
         del document["sso"]
 
     edit_config(config.home, edit_document)
-    (config.home / SECRET_FILE).unlink(missing_ok=True)
+    delete_unused_secret(config.home, section.client_secret_file, SECRET_FILE)
     for account_id in accounts:
         delete_refresh_token(config.home, account_id)
 

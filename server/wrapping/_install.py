@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 import stat
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,7 @@ from adapters.upstream.sign_ins import StoredSignIn
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.api.model import secret_fields
 from server.authoring.workspace import check_name, usage_error
+from server.configuration._secret_files import choose_secret_file, delete_unused_secret
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
 from server.exits import CommandFailed
 from server.intents._wrapped.compiler import WrappedServer
@@ -86,12 +87,11 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         replaced = _replaced_kubeconfigs(config, name, source)
         keys = {"file": wrapped_server_file(config, name), **source.settings}
         for key, value in source.secrets.items():
-            keys[f"{key}_file"] = f"secrets/{name}.{key}"
-            _write_with_undo(undo, home / keys[f"{key}_file"], f"{value}\n")
+            keys[f"{key}_file"] = _save_secret_with_undo(undo, home, name, key, value)
         _write_with_undo(undo, config.path(keys["file"]), text)
         variables = source.system.get("env", ())
         now_plain = [f"{secret_key(each)}_file" for each in variables if secret_key(each) not in source.secrets]
-        removed = [*now_plain, *(f"{path.suffix[1:]}_file" for path in replaced)]
+        removed = [*now_plain, *(f"{key}_file" for key in replaced)]
         _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, removed))
         if source.directory:
             create_directory(source.directory)
@@ -99,19 +99,41 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         if tokens := source.sign_in:
             asyncio.run(StoredSignIn(home, source.system["sign_in"], tokens.url, config.network()).save(tokens))
         undo.pop_all()
-    for path in replaced:
-        path.unlink(missing_ok=True)
+        _delete_dropped_secrets(config, name, replaced)
     return config.path(keys["file"])
 
 
-def _replaced_kubeconfigs(config: Config, name: str, source: ToolSource) -> list[Path]:
-    """Return the copies of earlier contexts, except those that a waiting call or an undo may still need."""
-    copies = config.home.glob(f"secrets/{name}.{KUBECONFIG_SECRET}*") if source.system else ()
-    replaced = [path for path in copies if path.suffix[1:] not in source.secrets]
-    server = load_server(config, name) if replaced and name in config.settings.intent else None
+def _replaced_kubeconfigs(config: Config, name: str, source: ToolSource) -> list[str]:
+    """Return the secrets with earlier contexts, except those that a waiting call or an undo may still need."""
+    if not source.system:
+        return []
+    copies = [key for key in _secret_files_of(config, name) if key.startswith(KUBECONFIG_SECRET)]
+    replaced = [key for key in copies if key not in source.secrets]
+    server = load_server(config, name) if replaced else None
     tools = (*server.file.tools, *server.file.older) if server else ()
     needed = {reference[1] for tool in tools if not tool.is_read for reference in tool.used}
-    return [path for path in replaced if path.suffix[1:] not in needed]
+    return [key for key in replaced if key not in needed]
+
+
+def _secret_files_of(config: Config, name: str) -> dict[str, str]:
+    """Return the file of each secret that `[intent.NAME]` sets with `KEY_file`."""
+    section = config.settings.intent.get(name)
+    keys = section.model_dump() if section else {}
+    return {key.removesuffix("_file"): file for key, file in keys.items() if key.endswith("_file")}
+
+
+def _save_secret_with_undo(undo: ExitStack, home: Path, name: str, key: str, value: str) -> str:
+    """Return the file that `KEY_file` must name."""
+    text = f"{value}\n"
+    file = choose_secret_file(home, ("intent", name, f"{key}_file"), f"secrets/{name}.{key}", text.encode())
+    _write_with_undo(undo, home / file, text)
+    return file
+
+
+def _delete_dropped_secrets(before: Config, name: str, keys: Iterable[str]) -> None:
+    files = _secret_files_of(before, name)
+    for key in keys:
+        delete_unused_secret(before.home, files.get(key), f"secrets/{name}.{key}")
 
 
 def connector_of(config: Config | None, name: str) -> str | None:
@@ -123,10 +145,10 @@ def install_connector(
     home: Path, name: str, connector: str, settings: Mapping[str, Any], secret_values: Mapping[str, str | None]
 ) -> None:
     """Write a connector's secrets and section. None removes a setting or a secret."""
-    files = {key: f"secrets/{name}.{key}" for key in secret_values}
     keys = {"connector": connector, **settings}
-    keys |= {f"{key}_file": None if value is None else files[key] for key, value in secret_values.items()}
+    dropped_secrets = [key for key, value in secret_values.items() if value is None]
     removed = [key for key, value in keys.items() if value is None]
+    removed += [f"{key}_file" for key in dropped_secrets]
     kept = {key: value for key, value in keys.items() if value is not None}
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
         platform.lock_file(lock.fileno(), wait=True)
@@ -135,13 +157,11 @@ def install_connector(
             raise CommandFailed("exists", f'"{name}" is already an intent of this home.', "Choose another name.")
         for key, value in secret_values.items():
             if value is not None:
-                _write_with_undo(undo, home / files[key], f"{value}\n")
+                kept[f"{key}_file"] = _save_secret_with_undo(undo, home, name, key, value)
         _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, kept, removed))
         build_catalog(load_config(home))
         undo.pop_all()
-    for key, value in secret_values.items():
-        if value is None:
-            (home / files[key]).unlink(missing_ok=True)
+        _delete_dropped_secrets(config, name, dropped_secrets)
 
 
 def _with_section(home: Path, name: str, keys: Mapping[str, Any], removed: Sequence[str] = ()) -> str:

@@ -106,8 +106,8 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
 
 def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> str | None:
     """Edit remit.toml. Return the URL of the phone's ntfy topic, if it has one."""
-    from capabilities.keyfile import PRIVATE_MODE, replace_file
     from server._people.operator_config import edit_config
+    from server.configuration._secret_files import save_secret
     from server.machine import new_secret
 
     name, file = f"phone-{who}", f"secrets/phone-{who}.url"
@@ -126,8 +126,7 @@ def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> s
             document["alerts"]["notify"] = list(dict.fromkeys([*config.settings.alerts.notify, name]))
 
     if is_new:
-        config.path(file).parent.mkdir(mode=0o700, exist_ok=True)
-        replace_file(config.path(file), f"{topic_url}\n".encode(), mode=PRIVATE_MODE)
+        file = save_secret(config.home, ("notify", name, "url_file"), file, f"{topic_url}\n".encode())
     if is_new or public_url != config.settings.console.public_url:
         edit_config(config.home, edit_document)
     return topic_url

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server._people.operator_config import edit_config
 from server._setup import init_home
 from server.cli._run.processes import bind_listener
 from server.cli._run.shared_server.options import parse_listen_address, parse_url, read_webhook_url
+from server.configuration._secret_files import save_secret
 from server.configuration.listeners import LOOPBACK
 from server.configuration.loader import Config
 from server.configuration.settings import Settings
@@ -86,10 +86,8 @@ def _own_ports(settings: Settings) -> Mapping[int, str]:
 
 def _save_webhook(config: Config, webhook_url: str) -> Sections:
     """Store the URL in a private file, and return the settings that send alerts to it."""
-    file = config.path(SLACK_FILE)
-    file.parent.mkdir(mode=0o700, exist_ok=True)
-    replace_file(file, f"{webhook_url}\n".encode(), mode=PRIVATE_MODE)
-    keys: dict[str, Any] = {"format": "slack", "url_file": SLACK_FILE}
+    file = save_secret(config.home, ("notify", SLACK_LIST, "url_file"), SLACK_FILE, f"{webhook_url}\n".encode())
+    keys: dict[str, Any] = {"format": "slack", "url_file": file}
     if urlsplit(webhook_url).hostname in LOOPBACK:
         keys["private"] = True
     lists = list(dict.fromkeys([*config.settings.alerts.notify, SLACK_LIST]))
