@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 
 from execution.store._access import authority
-from execution.store._access.renewals import renewal_chain
+from execution.store._access.renewals import REPLACED_BY, renewal_chain
 from execution.store._commands import acts
 from execution.store.connection import Connection
 from execution.views._access_end import is_served_by_up
@@ -23,8 +23,9 @@ async def close_wider_access(who: ActingOperator, agent: str, *, chosen_id: str,
     at = who.at
     now_ms = at.clock.now_ms()
     wider = await at.store.read(partial(_wider_decisions, agent, chosen_id, replaced_id, now_ms))
+    closing = replace(who, verb=OperatorVerb.DECISION_CLOSE)
     for decision_id in wider:
-        by = await replace(who, verb=OperatorVerb.DECISION_CLOSE).sign_and_record(decision_id)
+        by = await closing.sign_and_record(decision_id, **{REPLACED_BY: chosen_id})
         await at.store.transact(partial(authority.close_decision, decision_id=decision_id, by=by, now_ms=now_ms))
     return wider
 

@@ -18,6 +18,8 @@ from capabilities.details import grant_action_named
 from capabilities.keyfile import replace_file
 from execution.core._principals import PERSON
 from execution.store._access import authority
+from execution.store._access.renewals import REPLACED_BY
+from execution.store._commands import registry
 from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
@@ -42,6 +44,7 @@ from server._permissions.agent_owners import AgentOwners, agent_of
 from server._permissions.person_limits import bot_agent
 from server.configuration._client_secrets import new_client_secret, secret_digest
 from server.configuration._limit_keys import keys_of, limits_in
+from server.configuration._secret_files import is_in_use
 from server.configuration._system_limits import known_systems, limits_for
 from server.configuration.roles import OperatorVerb
 from server.configuration.settings import ClientSection, Settings
@@ -65,6 +68,7 @@ class BotChange:
         gains: What it allows in addition.
         client_secret: The new secret whose hash is in `keys`.
         endpoint_keys: The keys to set in `[token_endpoint]`.
+        notes: What the administrator should know about a new bot.
     """
 
     bot: Bot
@@ -76,6 +80,7 @@ class BotChange:
     client_secret: str = field(default="", repr=False)
     endpoint_keys: dict[str, Any] = field(default_factory=dict)
     webhook: PreparedWebhook | None = None
+    notes: Sequence[str] = ()
 
 
 @dataclass(slots=True)
@@ -120,7 +125,7 @@ async def prepare_new_bot(
     if secret:
         keys |= {"secret_sha256": secret_digest(secret), "bot_id": at.ids.new("bot")}
     else:
-        keys["public_key_file"] = f"clients/{name}.pem"
+        keys["public_key_file"] = _unused_key_file(at, name)
     change = BotChange(
         bot=Bot(name=name, owner=owner, status=ACTIVE, decision=decision, client=ClientSection(**keys)),
         by=by,
@@ -129,9 +134,29 @@ async def prepare_new_bot(
         client_secret=secret,
         endpoint_keys=token_endpoint_keys(at.config.settings),
         webhook=prepare_webhook(at, wanted.agent, webhook) if webhook else None,
+        notes=await _inheritance_notes(at, name, wanted.agent),
     )
     preview_edit(at.config.home, partial(_edit_sections, change))  # an invalid result must fail before the signature
     return change
+
+
+async def _inheritance_notes(at: Installation, name: str, agent: str) -> list[str]:
+    """A bot that is added again must find its earlier commands, or a retried request would run twice."""
+    principal = tokens.agent_subject(agent)
+    if not await at.store.read(lambda conn: registry.recent_roots(conn, at.tenant, principal=principal, limit=1)):
+        return []
+    return [
+        f"An earlier bot was also named {name}. This one inherits its commands: it can read their statuses and "
+        "results, and their request IDs still count as used. If it is a different program, give it another name."
+    ]
+
+
+def _unused_key_file(at: Installation, name: str) -> str:
+    """Replacing the key of another client would lock it out, and let the bot sign in as that client."""
+    file = f"clients/{name}.pem"
+    if is_in_use(at.config.home, at.config.path(file)):
+        raise CommandFailed("usage", f"remit.toml already uses {file}.", "Choose another name.", ExitCode.USAGE)
+    return file
 
 
 def _new_limits(at: Installation, options: LimitOptions, systems: tuple[str, ...]) -> AccessLimits:
@@ -162,11 +187,12 @@ async def prepare_renewal(
     earlier = await at.store.read(partial(decisions_of_bot, at.tenant, name, before.decision))
     ended = [each for each in earlier if loses_tables or each.valid_until_ms > decision.valid_until_ms]
     is_closed = before.decision.closed_at_ms is not None
+    closings = await _closing_acts(at, signer, ended, **{REPLACED_BY: decision.decision_id})
     reopening = ["its closed access is open again"] if is_closed else []
     return BotChange(
         bot=after,
         by=PERSON + signer,
-        acts=[await _opening_act(at, signer, decision), *await _closing_acts(at, signer, ended)],
+        acts=[await _opening_act(at, signer, decision), *closings],
         keys={"decision": decision.decision_id, **quotas.given()},
         cancelled_decisions=[each.decision_id for each in earlier] if loses_tables else (),
         gains=[
@@ -258,10 +284,10 @@ async def _opening_act(at: Installation, signer: str, decision: authority.Stored
 
 
 async def _closing_acts(
-    at: Installation, signer: str, decisions: Sequence[authority.StoredDecision]
+    at: Installation, signer: str, decisions: Sequence[authority.StoredDecision], **what: Any
 ) -> list[OperatorAct]:
     unclosed = [each.decision_id for each in decisions if each.closed_at_ms is None]
-    return [await unsigned_act(at, signer, OperatorVerb.DECISION_CLOSE, each) for each in unclosed]
+    return [await unsigned_act(at, signer, OperatorVerb.DECISION_CLOSE, each, **what) for each in unclosed]
 
 
 def _check_new_bot(at: Installation, name: str, owner: str) -> None:

@@ -32,7 +32,7 @@ from execution.store._access.token_replays import WORTHLESS
 from execution.store._commands.registry import PageCursor, RootFilter
 from execution.store.errors import StoreError
 from execution.store.rate_limits import SharedRates
-from server.agent_api._advice.bots import with_bot_advice
+from server.agent_api._advice.bots import invalid_token_refusal, with_bot_advice
 from server.agent_api._unpublish import check_may_unpublish
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller
@@ -60,6 +60,10 @@ _SAME_CHECK_S: Final = 0.05
 """A request whose body came this soon after its headers is not checked for revocation a second time."""
 TASK_POLLS_MAX: Final = 15_000
 """Polls of tasks per rate window for each agent: about 30 tasks at the suggested interval."""
+_HOW_ACCESS_ENDED: Final = {
+    "revoked": "This token's authorization was revoked",
+    "decision_closed": "The access behind this token was closed",
+}
 
 log = logging.getLogger("remit.gateway")
 
@@ -357,20 +361,20 @@ class Gateway:
         return await self._within_current_limits(capability, intent, target)
 
     async def refuse_if_revoked_since(self, capability: Capability, command_id: str) -> None:
-        """Withhold a command's status from a token that was revoked after its call began. Raises GatewayRefused.
+        """Withhold a command's status from a token whose access ended after its call began. Raises GatewayRefused.
 
         Expiry does not count, because that refusal would tell the agent to retry a proposal that was accepted.
         Nothing is recorded: the token was valid when it was presented, so this is no replay.
         """
         claims = capability.claims
         code = await self.records.why_not(scopes_of(capability), issued_s=claims.iat, expires_s=claims.exp)
-        if code != "revoked":
+        if code not in _HOW_ACCESS_ENDED:
             return
         fix = (
-            "This token's authorization was revoked while the call waited. The command may have taken effect. "
+            f"{_HOW_ACCESS_ENDED[code]} while the call waited. The command may have taken effect. "
             f"Stop and tell the user, who can check with `remit status {command_id}`."
         )
-        raise GatewayRefused(replace(standard_refusal("revoked", fix=fix), command_id=command_id))
+        raise GatewayRefused(replace(standard_refusal(code, fix=fix), command_id=command_id))
 
     async def _within_current_limits(self, capability: Capability, intent: str, target: str) -> Capability:
         """Narrow a token whose person has less access than when it was issued. Raises GatewayRefused."""
@@ -405,7 +409,8 @@ class Gateway:
         claims = capability.claims
         code = await self.records.why_not(scopes_of(capability), issued_s=claims.iat, expires_s=claims.exp)
         if code is not None:
-            raise await self.refuse(standard_refusal(code), capability, intent, target)
+            refusal = invalid_token_refusal(code, claims.sub, claims.client_id)
+            raise await self._record_refusal(refusal, claims, intent, target)
 
     def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
         """Return the token's authorization detail that permits the proposal. Raises GatewayRefused."""
@@ -463,6 +468,9 @@ class Gateway:
         claims = capability.claims if capability else None
         if claims is not None:
             found = with_bot_advice(found, claims.sub, claims.client_id)
+        return await self._record_refusal(found, claims, intent, target)
+
+    async def _record_refusal(self, found: Refusal, claims: Claims | None, intent: str, target: str) -> GatewayRefused:
         if not self._may_record_refusal(found, claims):
             return GatewayRefused(found)
         row = RefusalRow(

@@ -21,6 +21,7 @@ from execution.policy.approvers import Approvers
 from execution.ports import Clock
 from execution.store._access import authority, refresh_tokens, refusals, token_replays
 from execution.store._access import people as _people
+from execution.store._access.renewals import was_access_ended
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import artifacts, registry, requests
 from execution.store._commands.attachments import readable_params
@@ -45,6 +46,7 @@ def token_refusal(conn: Connection, scopes: Iterable[RevocationScope], *, issued
     revoked: a revocation covers it, or its connector has disconnected.
     issued_before_restore: it may have been used or revoked in history that the restore lost.
     clock_skew: the journal has seen a time after its expiry, so the clock must have been set back.
+    decision_closed: its access was closed, or its bot or person was removed.
     """
     scopes = tuple(scopes)
     if authority.restricted_scopes(
@@ -53,7 +55,11 @@ def token_refusal(conn: Connection, scopes: Iterable[RevocationScope], *, issued
         return "revoked"
     if issued_s < last_restore_ms(conn) // 1000:
         return "issued_before_restore"
-    return "clock_skew" if expires_s + SKEW_S <= clock_high_ms(conn) // 1000 else None
+    if expires_s + SKEW_S <= clock_high_ms(conn) // 1000:
+        return "clock_skew"
+    if any(was_access_ended(conn, scope.value) for scope in scopes if scope.kind is RevocationKind.DECISION):
+        return "decision_closed"
+    return None
 
 
 def _is_connector_disconnected(conn: Connection, scopes: Iterable[RevocationScope]) -> bool:

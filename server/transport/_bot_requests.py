@@ -53,7 +53,7 @@ class BotRequests:
             )
             return replace(refusal, fix=fix)
         is_bot = bot_name(str(claims.get("sub")), str(claims.get("client_id")))
-        if is_bot and refusal.code not in ("revoked", "clock_skew"):
+        if is_bot and refusal.code not in ("revoked", "decision_closed", "clock_skew"):
             return replace(refusal, fix=f"The token is no longer valid. Get a new one from {source}, and retry.")
         return refusal
 

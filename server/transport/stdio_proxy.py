@@ -55,7 +55,9 @@ IDLE_S_MAX: Final = 5.0
 READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
 _SIGNED_OUT_RELIST_S: Final = 60.0
-_RENEWABLE: Final = frozenset({*CredentialCode, "issued_before_restore"}) - {CredentialCode.CREDENTIAL_IN_ARGUMENTS}
+_RENEWABLE: Final = frozenset({*CredentialCode, "issued_before_restore", "decision_closed"}) - {
+    CredentialCode.CREDENTIAL_IN_ARGUMENTS
+}
 """Refusals of a request's token, which the gateway makes before it reads the request."""
 _TASKS_KEPT_MAX: Final = 256
 _COMPACT: Final = re.compile(r"[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+")

@@ -28,14 +28,16 @@ async def test_token_use_limit_is_enforced_and_replays_do_not_count(home: Home) 
 
 
 @pytest.mark.behaviour("decision.closed")
-async def test_closed_decision_blocks_new_proposals_from_issued_tokens(home: Home) -> None:
+async def test_closed_decision_blocks_proposals_and_statuses_for_issued_tokens(home: Home) -> None:
     decision_id = home.issue("--uses", "5", "--open", "5")["decision_id"]
     async with agent(home, "--no-worker") as writer:
         first = await writer.propose(wait_seconds=0)
         assert home.remit("decision", "close", decision_id).code == 0
         refused = await writer.refused("propose_publish", **{**ARTICLE, "article_id": "article-0029"})
         assert refused["code"] == "decision_closed"
-        assert answer(await writer.call("query_command_status", command_id=first["command_id"]))["done"] is False
+        refused = await writer.refused("query_command_status", command_id=first["command_id"])
+        assert refused["code"] == "decision_closed"
+        assert home.remit("status", first["command_id"]).document["done"] is False
 
 
 async def test_query_only_token_with_any_scope_reads_all_commands_but_cannot_propose(home: Home) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Final
 
 from sqlalchemy import Connection, select
@@ -9,8 +10,28 @@ from sqlalchemy import Connection, select
 from execution.core.events import canonical
 from execution.store import schema
 from execution.store._access import authority
+from execution.store._commands import acts
 
+REPLACED_BY: Final = "replaced_by"
+"""Names, in the act that closes a decision, the decision that takes its place."""
+_CLOSE: Final = "decision close"
 _D: Final = schema.DECISIONS.c
+
+
+def was_access_ended(conn: Connection, decision_id: str) -> bool:
+    """Whether someone closed the decision, other than to replace it with access that is still open."""
+    seen = set()
+    while decision_id not in seen:
+        seen.add(decision_id)
+        decision = authority.find_decision(conn, decision_id)
+        if decision is None or decision.closed_at_ms is None:  # an external issuer's decisions are not stored here
+            return False
+        closings = acts.acts_on_subject(conn, decision_id, _CLOSE)
+        successor_id = json.loads(closings[0].what).get(REPLACED_BY) if closings else None
+        if successor_id is None or authority.restricted_scopes(conn, (f"revoked:decision:{successor_id}",)):
+            return True
+        decision_id = successor_id
+    return True
 
 
 def access_end_ms(conn: Connection, decision_id: str) -> int | None:

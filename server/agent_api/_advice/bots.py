@@ -6,11 +6,12 @@ from dataclasses import replace
 from typing import Final
 
 from execution.views._access_end import BOT_INFIX
-from server.agent_api.errors import Refusal
+from server.agent_api.errors import Refusal, standard_refusal
 
 _NEW_TOKEN: Final = "Get a new token from the token endpoint, and retry."  # noqa: S105 (advice)
 _RENEW: Final = "Stop and report this. An administrator can run `remit bot renew {bot} --until 90d`"
 _NOT_GRANTED: Final = "This bot's access does not include this. Stop and report it. `remit bot ls` shows the access."
+_ENDED: Final = "This bot was removed, or its access was ended. If a new token is refused too, stop and report it."
 _FIXES: Final = {
     "token_exhausted": f"The token has too few proposals left. {_NEW_TOKEN} For larger tokens, an administrator can "
     "run `remit bot set {bot} --uses N`.",
@@ -30,6 +31,13 @@ def bot_name(agent: str, client_id: str) -> str:
     """Return the name of the bot that holds a token with these claims, or an empty string."""
     name = agent.rpartition(BOT_INFIX)[2]
     return name if BOT_INFIX in agent and client_id == f"client:{name}" else ""
+
+
+def invalid_token_refusal(code: str, agent: str, client_id: str) -> Refusal:
+    """Return the refusal of a token that allows nothing any more. A bot that was removed cannot be renewed."""
+    if code == "decision_closed" and bot_name(agent, client_id):
+        return standard_refusal(code, fix=_ENDED)
+    return with_bot_advice(standard_refusal(code), agent, client_id)
 
 
 def with_bot_advice(refusal: Refusal, agent: str, client_id: str) -> Refusal:

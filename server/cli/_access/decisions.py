@@ -162,7 +162,7 @@ def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_jso
 def close(
     decision_id: DecisionArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
-    """End access, blocking new tokens and proposals. Accepted commands continue; `remit revoke` stops them."""
+    """End access and its tokens at once. Accepted commands continue; `remit revoke` stops them."""
     from execution.store._access import authority
 
     async def run_close(at: Installation) -> None:

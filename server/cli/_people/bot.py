@@ -272,10 +272,12 @@ def _show_credentials(at: Installation, change: BotChange, result: BotResult, ou
     for_receiver = change.webhook.shown if change.webhook else {}
     values |= for_receiver
     if output.as_json:
-        output.show(_document(at, found) | values)
+        output.show(_document(at, found) | values | {"notes": list(change.notes)})
         return
     output.note(f"{found.name} belongs to {found.owner}, and can use {describe_bot(at, found)}.")
     output.note(describe_quotas(settings, found.client, found.decision.uses_max))
+    for note in change.notes:
+        output.note(note)
     if change.webhook:
         output.note(f"Its outcomes go to {change.webhook.host}. To check, run `remit webhook test {found.name}`.")
     if change.client_secret:

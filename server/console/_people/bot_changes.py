@@ -57,11 +57,12 @@ async def add(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> Pre
     effect += f" {_describe_quotas(visit.at, change)}"
     if change.webhook:
         effect += f" Its outcomes go to {change.webhook.host}."
+    table_notes = await check_tables(visit.at, change.bot.limits.writes or (), through_worker_for=change.by)
     return PreparedChange(
         title=f"Add the bot {name}",
         effect=effect,
         gains=["a new bot, whose proposals rules may approve" if allow_rules else "a new bot"],
-        notes=await check_tables(visit.at, change.bot.limits.writes or (), through_worker_for=change.by),
+        notes=[*change.notes, *table_notes],
         acts=change.acts,
         apply=partial(_apply, change, f"Added {name}. Remit does not keep its key or client secret."),
     )

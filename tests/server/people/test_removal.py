@@ -136,8 +136,13 @@ async def test_removing_an_administrator_names_the_access_that_they_signed_for_o
         settings["operator"]["ben"]["roles"] = ["issue", "approve"]
     ended = (await team.run("people", "remove", "olivia")).document["ended"]
     assert (ended["agents"], ended["unsigned_agents"], ended["proposals"]) == (["writer"], ["ann.codex"], [])
+    assert (await agent.send("query_command_status", {}))["code"] == "decision_closed"
     assert await team.approve("ben", status) is None
-    assert (await agent.ended(status))["state"] == "SUCCESS"
+
+    async def has_succeeded():
+        return (await team.at.status.view(status["command_id"])).state == "SUCCESS"
+
+    await eventually(has_succeeded, "SUCCESS")
 
 
 async def test_an_agent_whose_decision_is_not_in_the_journal_is_revoked_by_name(team):
