@@ -44,6 +44,7 @@ _LEFT_OUT: Final = (
     _INCARNATION,
     f"{_INCARNATION}.new",
     "installed-clients",
+    "seen-outcomes",
     "up.lock",
     "up.options",
     "up.servers",

@@ -107,7 +107,7 @@ def _journal_down_alert(error: StoreError) -> Alert:
 
 async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     """Return the alerts that this worker should send now, and record them as sent."""
-    due = await at.store.read(partial(_due_topics, at.config.settings, now_ms))
+    due = await at.store.read(partial(_due_topics, at, now_ms))
     found = [await _claim_alert(at, each, now_ms) for each in due]
     found += await outage_alerts(at.store, at.catalog, now_ms)
     found += await loosening_alerts(at)
@@ -124,10 +124,11 @@ class _DueTopic(NamedTuple):
     until_ms: int
 
 
-def _due_topics(settings: Settings, now_ms: int, conn: Connection) -> list[_DueTopic]:
+def _due_topics(at: Installation, now_ms: int, conn: Connection) -> list[_DueTopic]:
     """Check all topics in one read, because this runs every few seconds and usually finds nothing."""
+    settings = at.config.settings
     due = []
-    for name, topic in _TOPICS.items():
+    for name, topic in _topics(at).items():
         every_ms = _interval_ms(conn, settings, name, now_ms)
         began_ms = schedule.last_start_ms(conn, name, now_ms)
         if began_ms <= now_ms - every_ms:
@@ -309,10 +310,11 @@ def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until
     return Alert(kind="journal.held_back", summary=summary, lines=(line,)), until_ms
 
 
-_TOPICS: Final[dict[str, Topic]] = {
-    periodic_jobs.QUESTIONS: _pending_work_alert,
-    periodic_jobs.RETURNED_TOKENS: _replayed_tokens_alert,
-    periodic_jobs.STUCK_WRITES: _stuck_writes_alert,
-    _dropped_writes.JOB: _dropped_writes.dropped_writes_alert,
-    periodic_jobs.LOG: _wal_growth_alert,
-}
+def _topics(at: Installation) -> dict[str, Topic]:
+    return {
+        periodic_jobs.QUESTIONS: _pending_work_alert,
+        periodic_jobs.RETURNED_TOKENS: _replayed_tokens_alert,
+        periodic_jobs.STUCK_WRITES: _stuck_writes_alert,
+        _dropped_writes.JOB: partial(_dropped_writes.dropped_writes_alert, at),
+        periodic_jobs.LOG: _wal_growth_alert,
+    }

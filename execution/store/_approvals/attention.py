@@ -79,7 +79,7 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
 
 
 def unwatched_failures(conn: Connection, tenant: str, since_ms: int) -> list[str]:
-    """Return the approved commands that failed after a wait, newest first, however old their proposals are."""
+    """Return the approved commands that failed, newest first, however old their proposals are."""
     return [each.command_id for each in dropped_writes(conn, tenant, since_ms) if each.ending not in _ENDED_ON_PURPOSE]
 
 

@@ -1,4 +1,4 @@
-"""Finds the approved commands that ended without their whole effect, while their approvers were not watching.
+"""Finds the approved commands that ended without their whole effect, unless their approvers ended them.
 
 This is derived from each command's ending and events, so no cause of an ending needs to report itself. The approval's
 row cannot tell: voiding it overwrites its time, and a rejection its names.
@@ -16,21 +16,19 @@ from sqlalchemy import Connection, exists, select, text
 
 from execution.core._calls.batches import has_stopped_early
 from execution.core._calls.shortfall import has_skipped_some
-from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import is_group, link_of
 from execution.core._principals import PERSON
-from execution.core._run_time import split_run_time
 from execution.core.command import Command
 from execution.core.events import FactType
 from execution.store import schema
 from execution.store._commands.registry import C
 from execution.store._sql.rows import COMMAND
 
-WATCHED_MS: Final = 300_000
-"""For this long after an approval, the approver or the agent is likely to see a failure without being told."""
 ENDINGS_READ_MAX: Final = 2_000
 FAILED: Final = "failed"
 PARTLY_DONE: Final = "completed_with_gaps"
+_CALLED_OFF: Final = ("cancelled", "rejected", "revoked", "superseded", "withdrawn", "abandoned")
+"""The endings of a command that someone did not want any more."""
 _A: Final = schema.APPROVALS.c
 _E: Final = schema.EVENTS.c
 _SIGNING: Final = (FactType.APPROVAL_SIGNED, FactType.APPROVED)
@@ -52,27 +50,27 @@ class _Approvers:
     """`expecting` are those who approved a command, and have not withdrawn that or stopped it themselves."""
 
     expecting: set[str] = field(default_factory=set)
-    approved_at_ms: int | None = None
-    is_for_later: bool = False
-    is_stopped: bool = False
+    was_approved: bool = False
+    was_stopped_by_person: bool = False
 
-    def note(self, event_type: str, at_ms: int, body: dict[str, Any]) -> None:
+    def note(self, event_type: str, body: dict[str, Any]) -> None:
         if event_type in _SIGNING:
             self.expecting.add(body["by"])
-            run_at_ms, _ = split_run_time(body.get("signature") or "")
-            self.is_for_later |= run_at_ms is not None
         else:
             self.expecting.discard(body.get("by", ""))
-            self.is_stopped |= event_type in _STOPPING
+        if event_type in _STOPPING and body.get("by", "").startswith(PERSON):
+            self.was_stopped_by_person = True
         if event_type == FactType.APPROVED:
-            self.approved_at_ms = at_ms
+            self.was_approved = True
 
     def would_miss(self, write: DroppedWrite) -> bool:
-        if self.approved_at_ms is None or not self.expecting:
+        """How soon it ended proves nothing: an approver may leave at once, and nobody watches a bot."""
+        if not self.was_approved or not self.expecting:
             return False
-        if self.is_stopped or write.ending not in (FAILED, PARTLY_DONE):
-            return any(name.startswith(PERSON) for name in self.expecting)  # a rule needs no word of a cancellation
-        return self.is_for_later or is_outage(write.code) or write.ended_at_ms - self.approved_at_ms > WATCHED_MS
+        if any(name.startswith(PERSON) for name in self.expecting):
+            return True
+        # Only a rule has approved it, and a rule needs no word of a cancellation.
+        return not self.was_stopped_by_person and write.ending not in _CALLED_OFF
 
 
 def dropped_writes(conn: Connection, tenant: str, since_ms: int) -> list[DroppedWrite]:
@@ -103,10 +101,10 @@ def _as_dropped(root: Command, ended_at_ms: int) -> DroppedWrite:
 
 
 def _load_approvers(conn: Connection, root_ids: Collection[str]) -> dict[str, _Approvers]:
-    events = select(C.root_id, _E.type, _E.at_ms, _E.body).join_from(schema.COMMANDS, schema.EVENTS)
+    events = select(C.root_id, _E.type, _E.body).join_from(schema.COMMANDS, schema.EVENTS)
     events = events.where(C.root_id.in_(root_ids), _E.type.in_((*_SIGNING, *_STOPPING, *_WITHDRAWING)))
     approvers: dict[str, _Approvers] = defaultdict(_Approvers)
     # Adding zero keeps the planner from walking the whole journal in order.
-    for root_id, event_type, at_ms, body in conn.execute(events.order_by(_E.position + 0)):
-        approvers[root_id].note(event_type, at_ms, json.loads(body))
+    for root_id, event_type, body in conn.execute(events.order_by(_E.position + 0)):
+        approvers[root_id].note(event_type, json.loads(body))
     return approvers

@@ -101,7 +101,10 @@ def approve(
     preview_again: _PreviewAgainOption = False,
     unguard_changed: _UnguardOption = False,
 ) -> None:
-    """Show a proposal and approve it."""
+    """Show a proposal and approve it.
+
+    In a terminal, this then waits a few seconds and prints the outcome. The exit code is that of the approval.
+    """
     if unguard_changed and not preview_again:
         fix = "Run `remit approve COMMAND --preview-again --unguard-changed`."
         raise CommandFailed("usage", "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
@@ -154,7 +157,7 @@ def approve(
             decision_id=decision, principal=agent and agent_subject(agent), sites=distinct_values(site)
         )
         key = None if show else partial(_load_operator_key, at.config, operator_key)
-        return await approve_many(at, chosen, limit, hashes or (), key, Output(as_json))
+        return await approve_many(at, chosen, limit, hashes or (), key, Output(as_json), home)
 
     raise typer.Exit(with_installation(home, run_approve))
 
@@ -195,6 +198,7 @@ def _approve_one(
     from server._approvals.run_time import parse_run_time
     from server._rules.rules import store_rule
     from server.cli._approvals.approve_similar import render_offer, similar_rule
+    from server.cli._approvals.outcome import show_outcomes
     from server.cli._approvals.view import approval_flags, render_decision_commands
 
     async def run_approve_one(at: Installation) -> None:
@@ -234,6 +238,8 @@ def _approve_one(
         rule = await store_rule(at, act) if act else None
         blocked = await approvals.remaining_blockers(at, shown)
         _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule)
+        if decided.is_complete and not (blocked or run_at or as_json) and on_terminal():
+            await show_outcomes(at, [shown.approval.root_id], output, home)
 
     with_installation(home, run_approve_one)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import typer
@@ -22,6 +23,7 @@ from execution.store._approvals import pending
 from server._approvals import approvals
 from server._approvals.recheck import is_outdated, recheck_selection
 from server._approvals.selection import Selection
+from server.cli._approvals.outcome import show_outcomes
 from server.cli.output import Output, on_terminal, render_fields, text_line
 from server.exits import CommandFailed, ExitCode
 
@@ -83,6 +85,7 @@ async def approve_many(
     hashes: Collection[str],
     key: Callable[[], OperatorKey] | None,
     output: Output,
+    home: Path | None = None,
 ) -> int:
     """List the proposals and approve the confirmed ones. Return exit code 1 if any is refused.
 
@@ -121,6 +124,8 @@ async def approve_many(
         ]
         done = text_line(f"{len(approved)} approved by {signing.name}.", "bold green")
         output.show({"items": documents, "approved": approved, "refused": refused, "blocked_by": blocked}, *told, done)
+    if not output.as_json and on_terminal():
+        await show_outcomes(at, [each for each in approved if not blocked[each]], output, home)
     return ExitCode.FAILED if refused else ExitCode.OK
 
 

@@ -12,7 +12,6 @@ from typing import Final
 
 from adapters.desktop import DesktopNotifier
 from execution.store._approvals import pending
-from execution.store._approvals.dropped_writes import dropped_writes
 from execution.store._commands import registry
 from execution.store._fleet import server_checks
 from execution.store.connection import Connection
@@ -21,13 +20,15 @@ from server._conditions.current import current_conditions
 from server.cli.options import with_home
 from server.configuration.loader import Config, environment_variable
 from server.installation import Installation
-from server.jobs._dropped_writes import describe_dropped_write, summarize_dropped_writes
+from server.jobs._dropped_writes import dropped_writes_alert
 from server.jobs._reminder_alerts import reminder_alerts
 from server.jobs.waiting import describe_change
 
 REVIEWS_MAX: Final = 50
 DESKTOP_EVERY_S: Final = 5.0
 TITLES_SHOWN: Final = 3
+_SEEN_WITHIN_MS: Final = 3_000
+"""A failure waits this long for its notification, so that `remit approve` can show it first."""
 _REMIND_EVERY_MS: Final = 20_000
 
 log = logging.getLogger("remit.up")
@@ -103,10 +104,12 @@ class ServerNotices:
         ]
 
     async def _announce_dropped_writes(self) -> None:
-        dropped = await self._at.store.read(lambda conn: dropped_writes(conn, self._at.tenant, self._dropped_until_ms))
-        if dropped:
-            self._dropped_until_ms = dropped[0].ended_at_ms
-            self._notify(summarize_dropped_writes(dropped), describe_dropped_write(dropped[0]))
+        at, after_ms = self._at, self._dropped_until_ms
+        until_ms = at.clock.now_ms() - _SEEN_WITHIN_MS
+        due = await at.store.read(lambda conn: dropped_writes_alert(at, conn, at.config.settings, after_ms, until_ms))
+        if due:
+            alert, self._dropped_until_ms = due
+            self._notify(alert.summary, alert.lines[0])
 
     async def _announce_reminders(self) -> None:
         now_ms = self._at.clock.now_ms()

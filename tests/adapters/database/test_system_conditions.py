@@ -122,7 +122,7 @@ async def test_a_write_that_outlasts_its_retries_is_announced_and_can_be_propose
         assert (failed["state"], failed["next_action"]) == ("FAILED", "tell_user")
         inbox, alerts, _ = await shown_to_people(desk)
         assert ADD_ONE["title"] in inbox
-        assert "propose it again" in alerts["commands.failed"].lines[0]
+        assert "proposed again" in alerts["commands.failed"].lines[0]
         moved.rename(lite.path)
         assert amounts(lite) == [0, 0]
         assert (await agent.run("shop_sql", ADD_ONE))["state"] == "SUCCESS"

@@ -67,20 +67,22 @@ async def test_a_failure_after_a_wait_is_announced_once(laptop, kind, run_in_day
     assert await alerts(laptop) == []
 
 
-async def test_an_approver_hears_of_every_ending_but_those_that_they_saw(laptop):
+async def test_an_approver_hears_of_every_ending_but_those_that_they_caused(laptop):
     own = await scheduled(laptop)
     async with laptop.running() as agent, laptop.opened() as at:
         await laptop.remit("cancel", own["command_id"], "--reason", "No longer needed.")
         await laptop.ended(own)
-        watched = await agent.propose("shop_sql", GROW_SHELF)
+        quick = await agent.propose("shop_sql", GROW_SHELF)
         laptop.sql("UPDATE shelf SET size = 7")
-        assert (await agent.approve(watched))["state"] == "FAILED"
+        assert (await agent.approve(quick))["state"] == "FAILED"
         stopped = await agent.propose("shop_sql", GROW_SHELF)
         await approve_for_later(laptop, stopped, 2)
         await at.operations().cancel(stopped["command_id"], operator="operator:ben", reason="Not this week.")
         await laptop.ended(stopped)
-    (line,) = await alerts(laptop)
-    assert f"{stopped['command_id']} was cancelled" in line
+    cancelled, failed = await alerts(laptop)
+    assert stopped["command_id"] in cancelled
+    assert "was cancelled" in cancelled
+    assert quick["command_id"] in failed
 
 
 async def move_database(laptop):

@@ -33,7 +33,7 @@ async def the_database_is_down_for_26_hours(life):
     with life.shop.credited(1):
         status = await approved_during_an_outage(life, call)
         await life.skip(26 * HOUR)
-        await life.notified(f"{status['command_id']}.*unreachable.*propose it again")
+        await life.notified(f"{status['command_id']}.*unreachable.*proposed again")
         life.announced_failures.add(status["command_id"])
         assert (await life.reaches(status, "FAILED"))["next_action"] == "tell_user"
         life.shop.server.start()

@@ -159,6 +159,7 @@ async def test_bulk_approval_skips_a_request_that_changes_during_confirmation(
         return "2"
 
     monkeypatch.setattr(bulk_approvals, "on_terminal", lambda: True)
+    monkeypatch.setattr("server.cli._approvals.outcome.WAIT_S", 0)  # no worker runs meanwhile
     monkeypatch.setattr(typer, "prompt", reading)
     done = await office.asks("approve", "--many", *key_of_olivia(office), as_json=False)
     assert (done.code, "1 approved" in done.stdout, "hash differs" in done.stdout) == (1, True, True), done

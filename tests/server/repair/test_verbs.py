@@ -60,6 +60,7 @@ async def test_terminal_approval_must_be_confirmed_with_yes_or_the_slug(
 ) -> None:
     command_id = await world.until_approval()
     monkeypatch.setattr(deciding, "on_terminal", lambda: True)
+    monkeypatch.setattr("server.cli._approvals.outcome.WAIT_S", 0)  # no worker runs meanwhile
     for typed, code in (("article-0028", 1), ("n", 1), (accepted, 0)):
         monkeypatch.setattr(typer, "prompt", lambda question, answer=typed: answer)
         assert (await office.asks("approve", command_id, as_json=False)).code == code

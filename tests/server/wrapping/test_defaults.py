@@ -23,8 +23,7 @@ async def test_error_reported_only_in_result_json_is_a_tool_error(desk, upstream
             assert (status["state"], "returned an error" in status["say_to_user"]) == (state, not ok)
 
 
-async def test_a_tool_error_after_a_wait_counts_as_a_dropped_write(desk, upstream, monkeypatch):
-    monkeypatch.setattr(dropped_writes, "WATCHED_MS", -1)
+async def test_a_tool_error_counts_as_a_dropped_write(desk, upstream):
     async with desk.serving() as agent:
         failed, _ = [await agent.run("notes_save", {"ok": ok}) for ok in (False, True)]
         at = agent.installation

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.conditions import shown_to_people
 from tests.support.database.batches import CHANGE, ROWS, SIZE, during_batch, operator, status_when, stock, total
 from tests.support.database.batches import equal_batches as equal_batches
 from tests.support.database.writes import TOOL
@@ -71,3 +72,14 @@ async def test_a_revocation_does_not_promise_a_rollback(lite, tmp_path):
         assert "1 command will stop after the current batch" in " ".join(revoked.stdout.split())
         stopped = await status_when(agent, change, lambda now: now["done"])
         assert (stopped["state"], total(lite)) == ("PARTLY_DONE", DONE)
+
+
+async def test_batches_that_fail_halfway_are_announced_with_their_status(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await held_halfway(agent)
+        lite.sql("CREATE TRIGGER closed BEFORE UPDATE ON item BEGIN SELECT RAISE(ABORT, 'closed'); END")
+        await operator(agent, "resume", change["command_id"])
+        assert ((await agent.ended(change))["state"], total(lite)) == ("PARTLY_DONE", DONE)
+        _, alerts, _ = await shown_to_people(agent.desk)
+    (line,) = alerts["commands.failed"].lines
+    assert f"{change['command_id']} stopped after {DONE} of {ROWS} rows" in line
