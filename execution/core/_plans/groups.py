@@ -34,13 +34,13 @@ APPROVAL_SUFFIX: Final = "-plan"
 """Ends the ID of an approval that a group gave to one of its commands."""
 RESTORED: Final = "journal_restored"
 PARTLY_DONE: Final = "PARTLY_DONE"
+"""Shown for a group that stopped and left effects behind. The registry stores it as SUCCESS with gaps."""
 NOT_REPRODUCIBLE: Final = "not_plannable"
 """The code of a call whose proposal no longer gives the values that its plan has frozen."""
 NOT_REPRODUCIBLE_MESSAGE: Final = (
     "Remit would now write another text than when this was proposed, as can happen after an upgrade. "
     "The plan must be proposed again."
 )
-"""Shown for a group that stopped and left effects behind. The registry stores it as SUCCESS with gaps."""
 
 
 class Reversibility(StrEnum):

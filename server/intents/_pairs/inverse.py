@@ -87,19 +87,15 @@ class PairInverse:
         return UndoOutlook(kind="final", note=" ".join(filter(None, [ON_REQUEST, plan.note, *limits])))
 
     def _choose_calls(self, state: ObjectState) -> tuple[InversePlan, list[str]]:
+        """Return the plan, and sentences on what it does not put back."""
         pair = state.call.pair
         scope = {"args": state.call.arguments, "before": state.item}
         try:
             chosen = [entry for entry in pair.undo if entry.when is None or condition_holds(entry.when, scope)]
         except BadValue:
             return InversePlan(refusal="A condition of its undo does not fit the earlier value."), []
-        calls = tuple(at for at, entry in enumerate(self._declared, 1) if any(entry is each for each in chosen))
-        refusal = next((entry.refuse for entry in chosen if entry.refuse), "")
-        if not calls and state.is_deletion:
-            refusal = refusal or f"Remit cannot create the {pair.noun} again."
-        elif not calls and state.item is None:
-            refusal = refusal or f"The {pair.noun} did not exist before."
-        if refusal := refusal or inexact_reason(state):
+        calls = tuple(index for index, entry in enumerate(self._declared, 1) if any(entry is each for each in chosen))
+        if refusal := _refusal(state, chosen, has_calls=bool(calls)):
             return InversePlan(refusal=refusal), []
         note = " ".join(entry.note for entry in chosen if entry.note)
         if calls:
@@ -153,12 +149,27 @@ class PairInverse:
         present = self.state(ctx.args, now)
         if earlier is None or present is None:
             return None
-        labels = plan_restore(earlier).restored if ctx.calls == (_OWN_TOOL,) else [*earlier.before, *present.before]
-        first, second = (
-            each.for_diff({label: value for label, value in each.before.items() if label in labels})
-            for each in (present, earlier)
-        )
-        return first, second
+        labels = [*earlier.before, *present.before]
+        if ctx.calls == (_OWN_TOOL,):
+            labels = plan_restore(earlier).restored
+        return _side(present, labels), _side(earlier, labels)
+
+
+def _side(state: ObjectState, labels: Sequence[str]) -> Any:
+    return state.for_diff({label: value for label, value in state.before.items() if label in labels})
+
+
+def _refusal(state: ObjectState, chosen: Sequence[UndoTable], *, has_calls: bool) -> str:
+    """Return why there is no undo, or an empty string. `has_calls` means that the pair declares calls for it."""
+    noun = state.call.pair.noun
+    for entry in chosen:
+        if entry.refuse:
+            return entry.refuse
+    if not has_calls and state.is_deletion:
+        return f"Remit cannot create the {noun} again."
+    if not has_calls and state.item is None:
+        return f"The {noun} did not exist before."
+    return inexact_reason(state)
 
 
 @dataclass(frozen=True)
