@@ -10,7 +10,7 @@ from execution.core._calls.waivers import waived_result
 from server.intents._pairs.call import as_declared_type
 from server.intents._pairs.guard import WHOLE, changed_labels, self_changing, whole_values
 from server.intents._pairs.state import ObjectState
-from server.intents._pairs.terms import Terms
+from server.intents._pairs.terms import UNGUARDED_MAX, Terms
 from server.intents.declared.operations import DeclaredContext
 
 
@@ -24,6 +24,8 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     unguarded = set(waived)
     if second is not None and (second.ids, second.name) == (state.ids, state.name):
         unguarded.update(self_changing(whole_values(pair, state.item, terms), whole_values(pair, second.item, terms)))
+    if len(unguarded) > UNGUARDED_MAX:
+        return terms
     return replace(terms, unguarded=tuple(sorted(unguarded - {WHOLE})), is_waived=bool(waived))
 
 

@@ -41,9 +41,9 @@ class Restore:
     refusal: str = ""
 
 
-def listed(names: Iterable[str]) -> str:
+def listed(names: Iterable[str], limit: int = _NAMES_MAX) -> str:
     """Name some fields in a sentence."""
-    return list_first([f"`{shorten_title(name, _NAME_CHARS_MAX)}`" for name in names], _NAMES_MAX)
+    return list_first([f"`{shorten_title(name, _NAME_CHARS_MAX)}`" for name in names], limit)
 
 
 def inexact_reason(state: ObjectState) -> str:

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from execution.core._calls.check_fields import GUARD_FIELD, KEPT_FIELD
+
+UNGUARDED_MAX: Final = 20
+"""The page must name each field that is not guarded. If more have changed, all stay guarded."""
 
 
 @dataclass(frozen=True, kw_only=True)

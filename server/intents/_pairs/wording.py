@@ -11,6 +11,7 @@ from execution.views.titles import shorten_title
 from server.intents._pairs.planned import EarlierCalls
 from server.intents._pairs.restore import listed
 from server.intents._pairs.state import ObjectState
+from server.intents._pairs.terms import UNGUARDED_MAX
 
 _VALUE_CHARS_MAX: Final = 100
 _WHOLE_TEXT: Final = (
@@ -33,7 +34,8 @@ def warnings(state: ObjectState) -> Iterator[str]:
     for name, lost in call.losses.items():
         yield f"Replacing {listed([name])} loses what the server's read does not show: {lost.rstrip('.')}."
     if call.terms.is_waived:
-        yield f"As an approver asked, Remit does not guard {listed(call.terms.unguarded)}. An edit there may be lost."
+        unguarded = listed(call.terms.unguarded, UNGUARDED_MAX)
+        yield f"As an approver asked, Remit does not guard {unguarded}. An edit there may be lost."
     if state.is_part and call.pair.confirmed:  # whoever signed a rule for this pair has counted on its undo
         yield "Remit cannot show or put back what this call replaces."
 
@@ -62,7 +64,7 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
     yield from _notes_on_diff(state, earlier)
     terms = state.call.terms
     if terms.unguarded and not terms.is_waived:
-        yield f"Remit does not guard {listed(terms.unguarded)}, which changed between two of its reads."
+        yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}, which changed between two of its reads."
     yield from declared_values(state)
     if earlier.loose:
         names = listed(sorted(earlier.loose))
