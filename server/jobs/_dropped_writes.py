@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from execution.core._calls.lost_values import VALUES_LOST
 from execution.ports.alerts import Alert
 from execution.store._approvals.dropped_writes import FAILED, DroppedWrite, dropped_writes
 from execution.store.connection import Connection
@@ -44,9 +45,14 @@ def dropped_writes_alert(
         summary=_summarize(dropped),
         lines=tuple(lines),
         pages=tuple(("See why", "commands", each) for each in linked),
-        changes=tuple(f"Not completed: {describe_change(conn, each)}" for each in linked if settings.alerts.titles),
+        changes=tuple(_title_line(conn, each) for each in dropped[:LINKED_MAX] if settings.alerts.titles),
     )
     return alert, until_ms
+
+
+def _title_line(conn: Connection, write: DroppedWrite) -> str:
+    label = "Lost other values" if write.code == VALUES_LOST else "Not completed"
+    return f"{label}: {describe_change(conn, write.command_id)}"
 
 
 def _waits_for_more(writes: Sequence[DroppedWrite], after_ms: int, until_ms: int, every_ms: int) -> bool:
@@ -65,6 +71,8 @@ def _waits_for_more(writes: Sequence[DroppedWrite], after_ms: int, until_ms: int
 def _summarize(dropped: Sequence[DroppedWrite]) -> str:
     """Return, for example, `2 approved changes failed`."""
     subject = "1 approved change" if len(dropped) == 1 else f"{len(dropped)} approved changes"
+    if all(each.code == VALUES_LOST for each in dropped):
+        return f"{subject} lost values that were not shown"
     outcome = "failed" if all(each.ending == FAILED for each in dropped) else "will not be completed"
     return f"{subject} {outcome}"
 

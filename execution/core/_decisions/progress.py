@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
+from execution.core._calls.lost_values import VALUES_LOST, has_lost_values
 from execution.core._calls.shortfall import SKIPPED_SOME, shortfall_of
 from execution.core._decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
 from execution.core._decisions.compensation import (
@@ -467,6 +468,8 @@ def _complete_saga(draft: UnitOfWork, context: DecisionContext) -> Next:
     elif shortfall_of(draft.saga) is not None:
         body = {"code": SKIPPED_SOME}
         draft.move(root_id, Trigger.SUCCEEDED, body, ending="completed_with_gaps", error_code=SKIPPED_SOME)
+    elif has_lost_values(draft.saga):
+        draft.move(root_id, Trigger.SUCCEEDED, {"code": VALUES_LOST}, ending="completed", error_code=VALUES_LOST)
     else:
         draft.move(root_id, Trigger.SUCCEEDED, ending="completed")
     draft.phase(Phase.COMPLETED)

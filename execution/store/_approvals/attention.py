@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from sqlalchemy import ColumnElement, Connection, exists, func, select
+from sqlalchemy import Connection, exists, func, select
 
 from execution.core._calls.batches import STOPPED_EARLY
 from execution.core._calls.shortfall import SKIPPED_SOME
@@ -14,10 +14,10 @@ from execution.core.command import Command
 from execution.core.states import ApprovalState, ReviewKind, State
 from execution.store import schema
 from execution.store._approvals.dropped_writes import dropped_writes
+from execution.store._approvals.recent import is_recent
 from execution.store._commands.registry import C
 from execution.store._sql.rows import REVIEW
 
-RECENT_COMMANDS: Final = 200
 _ENDED_ON_PURPOSE: Final = (
     "rejected",
     "withdrawn",
@@ -28,7 +28,6 @@ _ENDED_ON_PURPOSE: Final = (
     "superseded",
 )
 _A: Final = schema.APPROVALS.c
-_NEWEST: Final = schema.COMMANDS.alias("newest")
 _STEPS: Final = schema.COMMANDS.alias("steps").c
 HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
 """Whether a row of `commands` is a call whose tool returned an error."""
@@ -74,7 +73,7 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
     failed = C.state.in_((State.FAILED.value, State.COMPENSATED.value)) & C.ending.not_in(_ENDED_ON_PURPOSE) & approved
     partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
     went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)) | HAS_TOOL_ERROR
-    wanted = select(C.command_id).where(_is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
+    wanted = select(C.command_id).where(is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
     return list(conn.scalars(wanted.order_by(C.completed_at_ms.desc(), C.command_id)))
 
 
@@ -102,7 +101,7 @@ def calls_by_others(conn: Connection, root: Command) -> dict[str, int]:
     attempts = schema.ATTEMPTS.c
     sent = exists().where(attempts.root_id == C.command_id, attempts.fenced_at_ms >= root.created_at_ms)
     written = select(C.principal, func.count()).where(
-        _is_recent(root.tenant), C.object_kind == root.object_kind, C.site == root.site, sent
+        is_recent(root.tenant), C.object_kind == root.object_kind, C.site == root.site, sent
     )
     counts: dict[str, int] = {}
     for statement in (read.group_by(reads.principal), written.group_by(C.principal)):
@@ -110,10 +109,3 @@ def calls_by_others(conn: Connection, root: Command) -> dict[str, int]:
             if principal != root.principal:
                 counts[principal] = counts.get(principal, 0) + count
     return counts
-
-
-def _is_recent(tenant: str, count: int = RECENT_COMMANDS) -> ColumnElement[bool]:
-    """Limit a query to the newest commands, so that its cost does not grow with the journal."""
-    newest = _NEWEST.c
-    roots = select(newest.command_id).where(newest.tenant == tenant, newest.parent_id.is_(None))
-    return C.command_id.in_(roots.order_by(newest.created_at_ms.desc()).limit(count))

@@ -12,15 +12,17 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Connection, exists, select, text
+from sqlalchemy import Connection, desc, exists, select, text, union_all
 
 from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.lost_values import VALUES_LOST
 from execution.core._calls.shortfall import has_skipped_some
 from execution.core._plans.groups import is_group, link_of
 from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.core.events import FactType
 from execution.store import schema
+from execution.store._approvals.recent import is_recent
 from execution.store._commands.registry import C
 from execution.store._sql.rows import COMMAND
 
@@ -76,8 +78,11 @@ class _Approvers:
 def dropped_writes(conn: Connection, tenant: str, since_ms: int) -> list[DroppedWrite]:
     """Return those that ended after that time, newest first. A plan stands for its calls."""
     was_decided = exists().where(_A.root_id == C.root_id, _A.decided_by.is_not(None))
-    wanted = select(C.root_id, C.completed_at_ms).where(text(schema.UNFULFILLED), C.completed_at_ms > since_ms)
-    wanted = wanted.where(C.tenant + "" == tenant, was_decided).order_by(C.completed_at_ms.desc())
+    ended = select(C.root_id, C.completed_at_ms).where(C.tenant + "" == tenant, was_decided)
+    unfulfilled = ended.where(text(schema.UNFULFILLED), C.completed_at_ms > since_ms)
+    # No index has these, because they have made their change.
+    lossy = ended.where(is_recent(tenant), C.error_code == VALUES_LOST, C.completed_at_ms + 0 > since_ms)
+    wanted = union_all(unfulfilled, lossy).order_by(desc("completed_at_ms"))
     ended_ms = {row.root_id: row.completed_at_ms for row in conn.execute(wanted.limit(ENDINGS_READ_MAX))}
     if not ended_ms:
         return []
@@ -90,6 +95,8 @@ def dropped_writes(conn: Connection, tenant: str, since_ms: int) -> list[Dropped
 
 def _lacks_its_effect(root: Command) -> bool:
     """Other commands with gaps have made their change, and lack only a later step such as an announcement."""
+    if root.error_code == VALUES_LOST:  # its plan goes on, and so does not stand for it
+        return True
     if link_of(root) is not None:
         return False
     return root.ending != PARTLY_DONE or is_group(root) or has_stopped_early(root) or has_skipped_some(root)

@@ -14,7 +14,7 @@ from execution.core._plans.readiness import Observation
 from execution.core.command import Command
 from execution.core.states import State
 from execution.store import schema
-from execution.store._approvals.attention import _is_recent
+from execution.store._approvals.recent import is_recent
 from execution.store._commands import registry
 from execution.store._commands.registry import C
 from execution.store._objects.undone import undone_by
@@ -51,8 +51,8 @@ def observation_at(conn: Connection, root_id: str, at_ms: int) -> Observation | 
 
 def recent_writes(conn: Connection, tenant: str, systems: Collection[str], since_ms: int) -> list[str]:
     """Return the commands on these systems that have succeeded since that time, newest first."""
-    is_recent = _is_recent(tenant, FOLLOWED_COMMANDS_MAX) & (C.completed_at_ms > since_ms)
-    wanted = select(C.command_id).where(is_recent, C.object_kind.in_(systems))
+    is_followed = is_recent(tenant, FOLLOWED_COMMANDS_MAX) & (C.completed_at_ms > since_ms)
+    wanted = select(C.command_id).where(is_followed, C.object_kind.in_(systems))
     return list(conn.scalars(wanted.where(C.state == State.SUCCESS.value).order_by(C.completed_at_ms.desc())))
 
 
@@ -63,7 +63,7 @@ def stuck_jobs(conn: Connection, tenant: str, since_ms: int) -> list[str]:
 
 def stuck_writes(conn: Connection, tenant: str, since_ms: int) -> list[StuckWrite]:
     """Return the writes that got stuck since that time, newest first, unless they were undone or their plan runs."""
-    recent = select(C.command_id).where(_is_recent(tenant), C.state == State.SUCCESS.value)
+    recent = select(C.command_id).where(is_recent(tenant), C.state == State.SUCCESS.value)
     observed = _observations(conn, _DOCUMENTS.where(_ATTACHED.root_id.in_(recent)).order_by(_ATTACHED.seq))
     found = []
     for root_id, seen in sorted(observed.items(), key=lambda each: -each[1].since_ms):

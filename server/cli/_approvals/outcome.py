@@ -51,7 +51,7 @@ def _show_outcome(at: Installation, view: CommandView, output: Output, home: Pat
         advice = with_home(f"It has not ended yet. To follow it, run `remit watch {view.command_id}`.", home)
         output.show({}, text_line(said), text_line(advice))
         return
-    if view.state == State.SUCCESS and view.ending == "completed":
+    if view.state == State.SUCCESS and view.ending == "completed" and not view.error_code:
         output.show({}, text_line(said))
         return
     causes = [text_line(str(message)) for message in view.messages]

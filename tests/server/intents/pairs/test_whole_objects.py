@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from execution.store._approvals.dropped_writes import dropped_writes
 from tests.server.console.visitor import text
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.console import operating
@@ -53,11 +54,18 @@ async def test_a_loss_beyond_the_page_is_reported_and_the_earlier_object_is_kept
         tracker.set(edits_during_write={"1": {"labels": ["bug"]}})
         done = await agent.run(*update(1, body="New"))
         assert (done["verified"], "`labels`" in done["say_to_user"]) == (False, True), done
+        at = operator.at
+        alerted = await at.store.read(lambda conn: dropped_writes(conn, at.tenant, 0))
+        assert [(each.command_id, each.code) for each in alerted] == [(done["command_id"], "values_lost")]
         assert "remit_deleted" not in json.dumps(done)
         link = re.search(r'href="([^"]*/deleted)"', (await operator.get(f"/commands/{done['command_id']}")).text)
         assert [each["name"] for each in (await operator.get(link[1])).json()["labels"]] == ["bug", "docs"]
         undone = await undo(agent, done)
         assert (undone["verified"], "`labels`" in undone["say_to_user"]) == (False, True), undone
+
+        tracker.set(edits_during_write={"3": {"labels": []}})
+        planned = await plan(agent, "Edit", [update(3, body="New"), update(4, body="New")])
+        assert (planned["state"], planned["verified"], "`labels`" in planned["say_to_user"]) == ("SUCCESS", False, True)
 
         tracker.edit(2, other={"resolution": "Fixed"})
         tracker.set(edits_during_write={"2": {"other": {}}})
