@@ -218,7 +218,7 @@ class _PairedUndoBinding(UndoBinding):
             return Present(receipt=receipt, seen=False)
         if name != context.params["steps"][-1]:
             return Present(receipt=receipt, seen=is_shown)
-        found = self._still_lost(ctx, now)
+        found = self._remaining_differences(ctx, now)
         if not is_shown:
             found[READ_BACK] = DIFFERS
         if not found:
@@ -229,14 +229,14 @@ class _PairedUndoBinding(UndoBinding):
             differing = seal_receipt(differing, context.params)
         return Present(receipt=differing, seen=False)
 
-    def _still_lost(self, ctx: UndoContext, now: Readings) -> dict[str, str]:
+    def _remaining_differences(self, ctx: UndoContext, now: Readings) -> dict[str, str]:
         """Compare the rest of the object with the reading that preceded the original call."""
         assert isinstance(self.watch, PairWatch)
         read_back = self.watch.read_back(ctx, ctx.before, now)
-        effects = read_back.side_effects() if read_back else None
-        if effects is None or not effects.lost:
+        labels = read_back.left_by_undo() if read_back else []
+        if not labels:
             return {}
-        notice = f"Compared with the time before the original call, values are missing from {listed(effects.lost)}."
+        notice = f"The object still differs from its state before the original call, in {listed(labels)}."
         return {NOTICE: mask_secrets(notice, secrets_of(ctx.settings))}
 
 

@@ -119,6 +119,14 @@ class ReadBack:
             return SideEffects()
         return side_effects(earlier, now)
 
+    def left_by_undo(self) -> list[str]:
+        """Return the other fields that an undo has not restored. `after` must be the reading after that undo."""
+        effects = self.side_effects()
+        if effects is None or self.earlier is None:
+            return []
+        # A value without a field may have been stored in any of them. Otherwise a new value is someone's later edit.
+        return effects.changed if self.earlier.unread else list(effects.lost)
+
     def _add_side_effects(self, found: dict[str, str], ctx: DeclaredContext) -> None:
         effects = self.side_effects()
         if effects is None:

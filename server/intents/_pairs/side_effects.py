@@ -9,12 +9,13 @@ from typing import Any, Final
 
 from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.state import ObjectState
-from server.intents.declared._fields.references import identity_of, is_empty
+from server.intents.declared._fields.references import identity_of, is_empty, plain_name
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.times import parse_time
 from server.intents.declared._fields.values import WrittenField
 
-_KEYWORD: Final = re.compile(r"\S{1,40}( \S{1,20}){0,2}")
+_KEYWORD: Final = re.compile(r"\S{1,40}( [A-Z]\S{0,20})?")
+"""One word, or two in capitals such as "Won't Do"."""
 _EVIDENCE_CHARS_MIN: Final = 3
 
 
@@ -40,7 +41,7 @@ def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
         if before.get(label) == after.get(label) or label in earlier.call.terms.unguarded:
             continue
         found.changed.append(label)
-        if judge.is_loss(before.get(label), after.get(label)):
+        if judge.is_loss(before.get(label), after.get(label), is_input=judge.is_free_input(label)):
             found.lost[label] = before[label]
     return found
 
@@ -64,11 +65,19 @@ class _LossJudge:
 
     def __init__(self, earlier: ObjectState) -> None:
         changed = [each for each in earlier.match.fields if not each.shows_sent]
-        self._is_transition = any(map(_is_transition, changed))
+        self._call = earlier.call
+        self._changes_state = any(map(_is_change_of_state, changed))
+        self._changes_time = any(parse_time(each.sent) is not None for each in changed)
         self._replaced = {str(leaf) for each in changed for leaf in leaves(each.stored) if isinstance(leaf, str)}
         self._has_cleared_text = any(isinstance(each.stored, str) and is_empty(each.sent) for each in changed)
 
-    def is_loss(self, before: Any, after: Any) -> bool:
+    def is_free_input(self, label: str) -> bool:
+        """Whether the tool takes any value for this field. People chose it, so it is no keyword of the server."""
+        name = plain_name(label.rpartition(".")[2])
+        inputs = (path for path, each in self._call.schema.items() if path and not each.choices)
+        return any(plain_name(path[-1]) == name for path in inputs)
+
+    def is_loss(self, before: Any, after: Any, *, is_input: bool) -> bool:
         if is_empty(before) or isinstance(before, bool):
             return False
         if isinstance(before, list):
@@ -77,12 +86,17 @@ class _LossJudge:
             if isinstance(after, dict) and identity_of(before) != identity_of(after):
                 return False  # it refers to another object now
             members = after if isinstance(after, dict) else {}
-            return any(self.is_loss(value, members.get(name)) for name, value in before.items())
+            return any(self.is_loss(value, members.get(name), is_input=is_input) for name, value in before.items())
         if not is_empty(after) or self._mirrors_write(before):
             return False
-        # Reopening a ticket clears its resolution, and who closed it when.
-        is_keyword = not isinstance(before, str) or _KEYWORD.fullmatch(before) is not None
-        return not (self._is_transition and is_keyword)
+        return is_input or not self._follows_from_transition(before)
+
+    def _follows_from_transition(self, cleared: Any) -> bool:
+        """Reopening a ticket clears its resolution, and who closed it when. A new due date clears a reminder's."""
+        if parse_time(cleared) is not None:
+            return self._changes_state or self._changes_time
+        is_keyword = not isinstance(cleared, str) or _KEYWORD.fullmatch(cleared) is not None
+        return self._changes_state and is_keyword
 
     def _mirrors_write(self, value: Any) -> bool:
         """Whether it only repeated a value that the call replaces, as `assignee` repeats the first of `assignees`."""
@@ -92,10 +106,10 @@ class _LossJudge:
         return self._has_cleared_text and any(old in text for text in texts for old in self._replaced if old)
 
 
-def _is_transition(written: WrittenField) -> bool:
-    """Whether the call moves the object to another state or time, as opposed to editing a text."""
+def _is_change_of_state(written: WrittenField) -> bool:
+    """Whether the call moves the object to another state, as opposed to editing a text."""
     sent = written.sent
-    if isinstance(sent, bool) or parse_time(sent) is not None or written.is_keyword:
+    if isinstance(sent, bool) or written.is_keyword:
         return True
     values = (sent, written.stored)
     return all(isinstance(each, str) and re.fullmatch(r"[a-z_-]{2,30}|[A-Z_]{2,30}", each) for each in values)

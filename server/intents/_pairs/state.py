@@ -98,8 +98,14 @@ class ObjectState:
 
     @property
     def unread(self) -> dict[FieldPath, Any]:
-        """The values for which the object has no field, except the write's conditions."""
-        return {path: value for path, value in self.match.unread.items() if not self.call.is_condition(path, value)}
+        """The values for which the object has no field, except the write's conditions and flags at their defaults."""
+        call = self.call
+        unread = {}
+        for path, value in self.match.unread.items():
+            is_default_flag = isinstance(value, bool) and len(path) == 1 and call.defaults.get(path[0]) is value
+            if not (is_default_flag or call.is_condition(path, value)):
+                unread[path] = value
+        return unread
 
     @property
     def unchecked(self) -> list[str]:

@@ -68,6 +68,8 @@ def test_members_that_a_server_keeps_are_announced_and_not_verified():
         ({"room": "Room 2"}, [{"id": 1, "body": "a"}], [{"id": 1, "body": "b"}], False),
         ({"room": ""}, "<p>Room 1</p>", "", False),
         ({"done": False}, "2027-01-01T10:00:00Z", None, False),
+        ({"done": False}, "Won't Do", None, False),
+        ({"done": False}, "Main hall", None, True),
         ({"done": False}, "Bring the slides for the talk", None, True),
     ],
 )
