@@ -22,7 +22,7 @@ from typing import Final
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.check_fields import GUARD_FIELD, NAME_FIELD, WARNING_FIELD
 from execution.core._calls.order import WriteOrder
 from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
@@ -178,6 +178,7 @@ def _matching_rules(
         or _history_needs_person(conn, leased.saga)
         or _order_needs_person(conn, leased)
         or _retry_needs_person(conn, leased.saga.root, began_ms())
+        or _other_object_needs_person(conn, leased.saga, request)
         or _correction_needs_person(conn, leased.saga.root)
         or _same_values_need_person(conn, leased.saga.root, began_ms())
     )
@@ -329,6 +330,31 @@ def _retry_needs_person(conn: Connection, root: Command, now_ms: int) -> str | N
     if root.repeat_of is not None and has_tool_error(registry.load_saga(conn, root.repeat_of)):
         return "Approval rules do not repeat a call that returned an error, because it may have had an effect."
     return None
+
+
+def _other_object_needs_person(conn: Connection, saga: SagaState, request: Approval) -> str | None:
+    """Return a reason if a repeat would change another object. After a renumbering, a late retry looks the same."""
+    if saga.root.repeat_of is None:
+        return None
+    shown = _paired_objects(saga, request)
+    if not shown:
+        return None
+
+    earlier = registry.load_saga(conn, saga.root.repeat_of)
+    while outcome_of(earlier) is not Outcome.DONE:  # a repeat that was withdrawn has changed nothing
+        if earlier.root.repeat_of is None:
+            return None
+        earlier = registry.load_saga(conn, earlier.root.repeat_of)
+    if not earlier.approvals or _paired_objects(earlier, earlier.approvals[-1]) in ([], shown):
+        return None
+    return "Approval rules do not repeat a call whose arguments now lead to another object."
+
+
+def _paired_objects(saga: SagaState, approval: Approval) -> list[tuple[str, str]]:
+    """Return the digests of the lasting IDs and the name of the object that a pair has shown, if any."""
+    subject = full_subject(saga, approval) or {}
+    results = [result["data"] for result in subject.get("facts", {}).values()]
+    return [(data[GUARD_FIELD]["identity"], data[NAME_FIELD]) for data in results if GUARD_FIELD in data]
 
 
 def _correction_needs_person(conn: Connection, root: Command) -> str | None:

@@ -55,7 +55,9 @@ def call(tracker, name, arguments):
         return state.get("read_result") or json.dumps({"success": True, "issue": shown(state, number)})
     if state.get("exit") == "before":
         sys.exit()
-    if name == "delete_issue":
+    if name == "delete_issue" and state.get("keeps_deleted"):
+        state["issues"][number]["state"] = "deleted"
+    elif name == "delete_issue":
         del state["issues"][number]
     elif name == "add_comment":
         state["issues"][number]["comments"].append(arguments["body"])

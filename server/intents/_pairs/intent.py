@@ -21,7 +21,7 @@ from execution.api.model import Check, Compensation, Intent, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import Place
 from execution.core._calls.attachments import SEALED, opened_receipt, seal_receipt
-from execution.core._calls.check_fields import STATE_FIELD
+from execution.core._calls.check_fields import NAME_FIELD, STATE_FIELD
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
@@ -33,6 +33,7 @@ from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.preview import preview_call
 from server.intents._pairs.restore import listed
+from server.intents._pairs.state import NAME, ObjectState
 from server.intents._pairs.table import Tool
 from server.intents._pairs.watch import NOT_READABLE, PLANNED, PairWatch, readings_of
 from server.intents._pairs.write import Prepare, changed_since_page, prepare_write
@@ -73,17 +74,38 @@ def with_pairs(intent: WatchedIntent, tool: Tool, reads: Mapping[str, Tool]) -> 
     return _PairedIntent(**options)
 
 
-async def still_shows_write(intent: Intent, ctx: AnyContext) -> bool | None:
-    """Return whether the object shows a finished call. A guessed read never decides that. Raises Unprepared."""
+async def still_shows_write(intent: Intent, ctx: AnyContext, after: Readings | None) -> bool | None:
+    """Return whether the object shows a finished call. `after` was read just after it. Raises Unprepared.
+
+    A guessed read can show only that the call's address now leads to another object.
+    """
     assert isinstance(intent, WatchedIntent) and isinstance(intent.watch, PairWatch)
     watch = intent.watch
     call = watch.call_of(ctx)
-    if call is None or not (call.pair.confirmed or watch.reads_own_url(call)):
+    if call is None:
         return None
-    state = watch.state(ctx, await watch.read(ctx))
-    if state is None or not (state.is_deletion or state.compared or state.item is None):
+    is_guessed = not (call.pair.confirmed or watch.reads_own_url(call))
+    if is_guessed and not (call.terms.identity or call.pair.action == "delete"):
+        return None
+
+    state = await watch.read_state(ctx)
+    if state is None:
+        return None
+    if state.is_other_object or _replaces_deleted_object(state, ctx, after):
+        return False
+    if is_guessed or not (state.is_deletion or state.compared or state.item is None):
         return None
     return state.shows_write
+
+
+def _replaces_deleted_object(state: ObjectState, ctx: AnyContext, after: Readings | None) -> bool:
+    """A server may go on showing a deleted object, so it counts only if it was gone or has another name."""
+    if not state.is_deletion or state.shows_write:
+        return False
+    if after is not None and after[CURRENT].is_absent:
+        return True
+    signed_name = ctx.results[CHANGED].data.get(NAME_FIELD)
+    return signed_name is not None and signed_name != state.readings()[NAME].digest
 
 
 @dataclass(frozen=True)

@@ -39,8 +39,8 @@ def with_repeats(entry: CatalogEntry, intent: Intent, tool: WrappedTool | None, 
     reader = _WriteReader(
         tool, BoundIntent(intent=intent, places=entry.places, hooks=Hooks()), entry.definition.version
     )
-    has_known_read = any(pair.is_guarded and (pair.confirmed or declaration.steps[0].request) for pair in tool.pairs)
-    can_read = has_known_read or bool(tool.repeat_when or declaration.reads or declaration.steps[0].lookup)
+    has_guarded_pair = any(pair.is_guarded for pair in tool.pairs)
+    can_read = has_guarded_pair or bool(tool.repeat_when or declaration.reads or declaration.steps[0].lookup)
     support = RepeatSupport(
         shows_write=reader.shows_write if can_read else None,
         has_key=bool(declaration.key),
@@ -104,7 +104,8 @@ class _WriteReader:
             if any(pair.is_guarded for pair in self.tool.pairs):
                 from server.intents._pairs.intent import still_shows_write
 
-                return await still_shows_write(self.binding.intent, ctx)
+                saved = await saved_values(ports, context.root_id)
+                return await still_shows_write(self.binding.intent, ctx, from_document(saved.after))
             found = await self.binding.lookup(STEP, self.binding.intent.all_steps[0], ports, context)
             return isinstance(found, Present) if isinstance(found, Present | Absent) else None
         return None
