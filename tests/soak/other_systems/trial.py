@@ -84,6 +84,14 @@ class RecordedTrial(Trial):
         if is_shown and not has_survived and ended.get("verified"):
             findings.untrue.append(f"an edit was lost: {ended['say_to_user']}")
 
+    async def _check_recovery_and_undo(self, job, findings, *, is_lost):
+        """A false stop is a finding, and must not end the survey."""
+        try:
+            await super()._check_recovery_and_undo(job, findings, is_lost=is_lost)
+        except AssertionError as error:
+            (self.folder / "lose").unlink(missing_ok=True)
+            findings.failed |= dict.fromkeys(("ran", "recovered", "undone"), str(error))
+
     async def _check_undisturbed(self, job, findings):
         target = job.create()
         status = await self.propose(*job.calls(target))
