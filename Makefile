@@ -101,6 +101,7 @@ bench: $(VENV)/.dev ## run the benchmarks (BENCH="publication sqlite" selects se
 soak: $(VENV)/.dev ## run the long simulation, mutation, crash, fuzz and systemd tests, and `make test-full`
 	$(BIN)/python -m tests.soak --seeds $(SEEDS) --at-least $$(($(SEEDS) / 20))
 	$(BIN)/python -m tests.simulation.servers
+	$(BIN)/python -m tests.simulation.servers --mutants
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
 	$(BIN)/python -m tests.soak.systemd

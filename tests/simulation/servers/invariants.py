@@ -197,10 +197,18 @@ def _broken_promises(trial):
         return
     if not undo.writes:
         yield "a promised undo was refused"
-    elif not is_restored and not trial.server.habits & {Habit.MERGES, Habit.EMPTIES_OTHERS, Habit.SANITIZES}:
+    elif not is_restored and _can_be_restored(trial):
         yield "a promised undo did not restore the object"
     elif is_restored and not undo.has_succeeded:
         yield "the undo restored the object, and its status denies that"
+
+
+def _can_be_restored(trial):
+    """Where it cannot, the status must only not claim it."""
+    server = trial.server
+    if any(trial.write.page.excepts_from_undo(server.write_name(role)) for role in trial.job.values):
+        return False
+    return server.habits.isdisjoint({Habit.MERGES, Habit.EMPTIES_OTHERS, Habit.SANITIZES})
 
 
 def _read_showed_write(trial):
@@ -256,8 +264,7 @@ def _lacks_on_ordinary_server(trial):
         yield "an edit did not stop the call"
     if not (job.is_update or job.is_deletion):
         return
-    # A page rightly points out a loss of members or of lines.
-    if any("removes" not in warning for warning in write.page.warnings):
+    if write.page.warnings:
         yield "a needless warning"
     if not write.page.diff_lines("-"):
         yield "no diff"

@@ -64,6 +64,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 def simulated(server, clock):
     """Within this, every stdio server that Remit starts is `server`, and Remit takes the time from `clock`."""
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(time, "time", clock.now_s)
         patch.setattr(SystemClock, "now_ms", lambda _: int(clock.now_s() * 1000))
         patch.setattr(SystemClock, "awake_s", lambda _: clock.elapsed_s)
         patch.setattr(SystemClock, "boot_s", lambda _: clock.elapsed_s)

@@ -23,8 +23,6 @@ _FIELDS = {
     "other_name": "value new_text wording",
 }
 _INVENTED_SHARE = 0.3
-_NEVER_INVENTED = ("notify",)
-"""Nothing but its name tells such an option from a value that the read lacks."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +45,7 @@ def invented_word(rng):
 
 def draw_names(rng):
     noun = _draw(rng, _NOUNS)
-    fields = {role: _draw(rng, pool, may_invent=role not in _NEVER_INVENTED) for role, pool in _FIELDS.items()}
+    fields = {role: _draw(rng, pool) for role, pool in _FIELDS.items()}
     form = rng.choice(["{verb}_{noun}", "{verb}_{noun}", "{noun}_{verb}", invented_word(rng) + "_{verb}_{noun}"])
     update = rng.choice(["update", "edit", "modify", "patch"])
     tools = {
@@ -71,8 +69,8 @@ def draw_names(rng):
     )
 
 
-def _draw(rng, pool, *, may_invent=True):
-    if may_invent and rng.random() < _INVENTED_SHARE:
+def _draw(rng, pool):
+    if rng.random() < _INVENTED_SHARE:
         return invented_word(rng)
     return rng.choice(pool.split())
 

@@ -10,10 +10,15 @@ _DIFF_LINE = re.compile(r"\s*\| ([-+])(?![-+]{2} )")
 
 @dataclass(frozen=True)
 class Page:
-    """`text` is the terminal's approval screen, and `warnings` are its cautions."""
+    """`text` is the terminal's approval screen, and `cautions` are the lines under its headings of risks."""
 
     text: str
-    warnings: list[str]
+    cautions: list[str]
+
+    @property
+    def warnings(self):
+        gaps = [line for line in self.text.splitlines() if "read does not show" in line]
+        return [*self.cautions, *gaps]
 
     def shows(self, value):
         return all(word in self.text for word in words_in(value))
@@ -25,6 +30,9 @@ class Page:
 
     def warns_of(self, name):
         return any(name in warning for warning in self.warnings)
+
+    def excepts_from_undo(self, name):
+        return bool(re.search(f"does not put back [^.]*`{name}`", self.text))
 
     @property
     def is_guarded(self):
@@ -40,11 +48,11 @@ class Page:
 
     @property
     def admits_unread_content(self):
-        return bool(re.search("not shown or saved|does not show|was not read|cannot see", self.text))
+        return "content was not read" in self.text
 
     @property
     def admits_altered_text(self):
-        return bool(re.search("server's version|as the server shows it", self.text))
+        return "server's version of the text" in self.text
 
 
 def words_in(value):

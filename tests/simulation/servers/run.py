@@ -13,14 +13,18 @@ from tests.simulation.servers.server import Server
 from tests.simulation.servers.session import open_session, set_up
 from tests.simulation.servers.trial import TrialRunner
 
-TRIALS = 4
+NUMBERS = (1, 2, 3, 4)
+"""The trials on each server."""
 
 
 @dataclass(frozen=True)
 class Report:
+    """`transcripts` has the calls, pages and statuses of each trial."""
+
     seed: int
     habits: list[str]
     violations: list[Violation]
+    transcripts: list[str]
 
     def __str__(self):
         lines = [f"seed {self.seed}, habits: {', '.join(self.habits) or 'none'}"]
@@ -29,25 +33,28 @@ class Report:
         return "\n".join(lines)
 
 
-def examine(seed, log=lambda _: None):
-    """`log` gets every call, page and status."""
+def draw_trial(seed, number, server):
+    """A trial depends only on the seed and its number, so it can be run without the earlier ones."""
+    return TrialRunner(Random(f"{seed}:{number}"), server, is_last=number == NUMBERS[-1])
+
+
+def examine(seed, numbers=NUMBERS):
     clock = Clock()
     server = Server(seed, clock.now_s)
+    report = Report(seed, sorted(server.habits), [], [])
     with simulated(server, clock), tempfile.TemporaryDirectory(prefix="remit-server-", dir=scratch()) as folder:
         desk = WrapDesk(Path(folder) / "home")
         set_up(desk, server)
-        found = clock.run(_run_trials(seed, server, desk, clock, log))
-    return Report(seed, sorted(server.habits), found)
+        clock.run(_run_trials(report, numbers, server, desk, clock))
+    return report
 
 
-async def _run_trials(seed, server, desk, clock, log):
-    found = []
-    async with open_session(desk, log) as session:
-        for number in range(1, TRIALS + 1):
-            log(f"\n===== Trial {number}")
-            rng = Random(f"{seed}:{number}")
-            trial = await TrialRunner(rng, server, session, clock, is_last=number == TRIALS).run()
+async def _run_trials(report, numbers, server, desk, clock):
+    async with open_session(desk, clock) as session:
+        for number in numbers:
+            session.lines = [f"===== Seed {report.seed}, trial {number}"]
+            trial = await draw_trial(report.seed, number, server).run(session)
             for violation in violations(trial):
-                log(f"VIOLATED: {violation.invariant}: {violation.problem}")
-                found.append(violation)
-    return found
+                session.log(f"VIOLATED: {violation.invariant}: {violation.problem}")
+                report.violations.append(violation)
+            report.transcripts.append("\n".join(session.lines))

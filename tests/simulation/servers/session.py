@@ -12,6 +12,8 @@ from tests.server.wrapping.conftest import QuickApprover
 from tests.simulation.servers.page import Page
 
 NAME = "system"
+PAUSE_S = 40
+"""How long the approver takes. All trials must end within the 15 minutes of the agent's token."""
 WAITS_S = (1.5, 2, 4, 15, 60, 120, 200)
 """The pauses between an agent's status queries."""
 
@@ -27,18 +29,25 @@ def set_up(desk, server):
 
 
 @contextlib.asynccontextmanager
-async def open_session(desk, log):
+async def open_session(desk, clock):
     async with desk.serving(token=False) as agent:
-        yield Session(agent, QuickApprover(desk, agent.installation), log)
+        yield Session(agent, QuickApprover(desk, agent.installation), clock)
 
 
 class Session:
     """Each method that returns a status waits until the command has ended or needs a person."""
 
-    def __init__(self, agent, approver, log):
+    def __init__(self, agent, approver, clock):
         self.agent = agent
         self.approver = approver
-        self.log = log
+        self.clock = clock
+        self.lines = []
+
+    def log(self, text):
+        self.lines.append(text)
+
+    def let_time_pass(self):
+        self.clock.elapsed_s += PAUSE_S
 
     async def propose(self, tool, arguments):
         self.log(f"The agent proposes {tool} {arguments}")
@@ -54,7 +63,7 @@ class Session:
         _, screen = await _render_proposal(installation, shown, full=False, run_at_ms=None)
         console = Console(file=io.StringIO(), width=1_000, color_system=None)
         console.print(*screen)
-        text = "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
+        text = "\n".join(line.rstrip() for line in console.file.getvalue().splitlines() if line.strip())
         self.log(text)
         return Page(text, [line for lines in shown.cautions().values() for line in lines])
 

@@ -3,6 +3,7 @@
 import copy
 import itertools
 import uuid
+from random import Random
 
 from tests.simulation.servers.names import invented_word
 
@@ -29,7 +30,9 @@ class Store:
         self._first_position = 0
         self._serial = itertools.count(rng.randrange(1_000, 5_000), 7)
 
-    def start_over(self, count):
+    def start_over(self, seed, count):
+        """Replace all objects, and return the UUIDs of the new ones. Their numbers are above all earlier ones."""
+        self.rng = Random(seed)
         self.objects.clear()
         self._first_position = next(self._serial)
         return [self.create() for _ in range(count)]

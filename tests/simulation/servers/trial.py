@@ -8,9 +8,6 @@ from tests.simulation.servers.page import Page, words_in
 from tests.simulation.servers.server import PAGE_SIZE, Disconnected, ToolError, with_section
 from tests.simulation.servers.store import HEADINGS, STATES, WRITABLE
 
-APPROVER_S = 40
-"""How long the approver takes. The agent's token lasts for 15 minutes."""
-
 
 @dataclass
 class Call:
@@ -54,30 +51,30 @@ class Trial:
 
 
 class TrialRunner:
-    def __init__(self, rng, server, session, clock, *, is_last):
+    def __init__(self, rng, server, *, is_last):
         self.rng = rng
         self.server = server
         self.store = server.store
-        self.session = session
-        self.clock = clock
+        self.session = None
         # It is never the first or the last, so that the list can shift under it.
-        self.uid = rng.choice(self.store.start_over(PAGE_SIZE + 2)[1:-1])
+        self.uid = rng.choice(self.store.start_over(rng.random(), PAGE_SIZE + 2)[1:-1])
         self.job = draw_job(rng, server, draw_action(rng, server), self.uid)
         self.event = draw_event(rng, server, self.job, is_last=is_last)
+        self.undo_event = draw_event_before_undo(rng, server)
 
-    async def run(self):
+    async def run(self, session):
+        self.session = session
         number = self.store.id_of(self.uid)
         write = await self._call(self.event, self._propose())
         trial = Trial(self.server, self.job, self.uid, write)
         if not write.has_succeeded:
             return trial
         if self.event is Event.REUSED_ID and self.uid not in self.store.objects:
-            self.clock.elapsed_s += APPROVER_S
+            self.session.let_time_pass()
             self.store.create(reusing=number)
             trial.again = await self._call(Event.NOTHING, self._propose())
         elif write.page.promises_undo and self.uid in self.store.objects and self.event is not Event.RENUMBERING:
-            event = draw_event_before_undo(self.rng, self.server)
-            trial.undo = await self._undo(event, write)
+            trial.undo = await self._undo(self.undo_event, write)
         return trial
 
     def _propose(self):
@@ -101,7 +98,7 @@ class TrialRunner:
         call.status = await proposal
         if call.status.get("state") == "AWAITING_APPROVAL":
             call.page = await self.session.page(call.status)
-            self.clock.elapsed_s += APPROVER_S
+            self.session.let_time_pass()
             self._let_happen(call)
             call.status = await self.session.approve(call.status)
         call.after = self.store.snapshot()

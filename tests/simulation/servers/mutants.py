@@ -1,0 +1,218 @@
+"""Pairs with one guard taken out. The generated servers must notice each.
+
+A mutant names the trials in which its guard matters, so that the search runs only those.
+"""
+
+import itertools
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import pytest
+
+from execution.api import _undo_guard
+from server.intents._pairs import intent, promises, read_back, responses, watch, wording
+from server.intents._pairs.call import PairedCall
+from server.intents._pairs.inverse import PairInverse
+from server.intents._pairs.side_effects import SideEffects
+from server.intents._pairs.state import IDS_LABEL, ObjectState
+from server.intents.declared._fields.values import WrittenField
+from tests.simulation.servers.habits import ODD, Habit
+from tests.simulation.servers.invariants import Invariant
+from tests.simulation.servers.jobs import Event
+from tests.simulation.servers.run import NUMBERS, draw_trial, examine
+from tests.simulation.servers.server import Server
+
+TRIALS_MAX = 20
+SEEDS = range(1, 20_001)
+MUTANTS = {}
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """Its trials have `action`, `event` and `undo_event`, set `role`, and run on servers with `habits`."""
+
+    breaks: Callable
+    invariant: Invariant
+    action: str
+    event: Event = Event.NOTHING
+    undo_event: Event | None = None
+    role: str | None = None
+    habits: tuple = ()
+
+    def fits_server(self, server):
+        wanted = set(self.habits)
+        return wanted <= server.habits and server.habits & ODD <= wanted
+
+    def fits_trial(self, trial):
+        has_role = self.role is None or self.role in trial.job.values
+        has_events = trial.event is self.event and self.undo_event in (None, trial.undo_event)
+        return trial.job.action == self.action and has_role and has_events
+
+
+def mutant(invariant, action, event=Event.NOTHING, **conditions):
+    def register(breaks):
+        MUTANTS[breaks.__name__] = Mutant(breaks, invariant, action, event, **conditions)
+        return breaks
+
+    return register
+
+
+def hunt(name):
+    """Return how the mutant was noticed, or None. A trial that also fails without the mutant does not count."""
+    chosen = MUTANTS[name]
+    for seed, number in itertools.islice(_trials_for(chosen), TRIALS_MAX):
+        with pytest.MonkeyPatch.context() as patch:
+            chosen.breaks(patch)
+            found = [each for each in examine(seed, [number]).violations if each.invariant is chosen.invariant]
+        if found and found[0] not in examine(seed, [number]).violations:
+            return f"seed {seed}, trial {number}: {found[0].invariant}: {found[0].problem}"
+    return None
+
+
+def _trials_for(chosen):
+    for seed in SEEDS:
+        server = Server(seed, now_s=None)
+        if chosen.fits_server(server):
+            yield from ((seed, number) for number in NUMBERS if chosen.fits_trial(draw_trial(seed, number, server)))
+
+
+def _fix(patch, owner, name, value):
+    patch.setattr(owner, name, property(lambda _: value))
+
+
+def _guard_only(patch, is_kept):
+    guarded = ObjectState.guarded.func
+
+    def remaining(state):
+        return {label: value for label, value in guarded(state).items() if is_kept(label)}
+
+    patch.setattr(ObjectState, "guarded", property(remaining))
+
+
+# What is guarded
+
+
+@mutant(Invariant.EDIT_SURVIVES, "update", Event.EDIT)
+def does_not_guard_the_written_fields(patch):
+    _guard_only(patch, lambda label: label == IDS_LABEL)
+
+
+@mutant(Invariant.EDIT_SURVIVES, "update", Event.EDIT, role="amount", habits=[Habit.WRAPS_VALUES])
+def guards_a_wrapped_value_by_its_id(patch):
+    contents = WrittenField.contents.fget
+
+    def by_id(written):
+        return (
+            written.stored["id"] if isinstance(written.stored, dict) and "id" in written.stored else contents(written)
+        )
+
+    patch.setattr(WrittenField, "contents", property(by_id))
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", Event.RENUMBERING, habits=[Habit.STABLE_ID])
+def does_not_guard_the_ids(patch):
+    _guard_only(patch, lambda label: label != IDS_LABEL)
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", Event.RENUMBERING)
+def does_not_guard_the_name(patch):
+    _fix(patch, ObjectState, "guarded_name", "")
+
+
+@mutant(Invariant.EDIT_SURVIVES, "delete", Event.EDIT)
+def does_not_guard_a_deleted_object(patch):
+    _fix(patch, ObjectState, "needs_whole_guard", False)
+
+
+@mutant(Invariant.EDIT_SURVIVES, "section", Event.EDIT)
+def does_not_guard_the_object_of_a_part(patch):
+    _fix(patch, ObjectState, "needs_whole_guard", False)
+
+
+@mutant(Invariant.EDIT_SURVIVES, "merge", Event.LATE_EDIT)
+def sends_no_condition(patch):
+    patch.setattr(promises, "_conditions", lambda *_: {})
+
+
+@mutant(Invariant.EDIT_SURVIVES, "update", undo_event=Event.EDIT)
+def undoes_over_a_later_edit(patch):
+    patch.setattr(_undo_guard, "is_same_state", lambda *_: True)
+
+
+# What the page admits
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "delete", habits=[Habit.DELETE_OPTION])
+def ignores_the_options_of_a_deletion(patch):
+    patch.setattr(PairedCall, "unexplained_options", lambda *_: [])
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "delete", habits=[Habit.HIDES_CONTENT])
+def does_not_mention_unread_content(patch):
+    patch.setattr(wording, "_notes_on_diff", lambda *_: ())
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", role="text", habits=[Habit.SANITIZES])
+def takes_the_read_text_for_the_stored_one(patch):
+    patch.setattr(wording, "_replaces_unconfirmed_text", lambda _: False)
+
+
+# What is verified
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "update", habits=[Habit.IGNORES_FIELD])
+def does_not_read_back_the_written_fields(patch):
+    _fix(patch, WrittenField, "shows_sent", True)
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "delete", habits=[Habit.IGNORES_DELETE])
+def does_not_read_back_a_deletion(patch):
+    patch.setattr(watch.PairWatch, "differences", lambda *_: {})
+    patch.setattr(watch.PairWatch, "shows_write", lambda *_: True)
+    patch.setattr(intent._PairedBinding, "with_differences", lambda _self, _ctx, receipt, *_: receipt)
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "update", habits=[Habit.EMPTIES_OTHERS])
+def does_not_compare_the_other_fields(patch):
+    patch.setattr(read_back, "side_effects", lambda *_: SideEffects())
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "update", role="settings", habits=[Habit.MERGES])
+def overlooks_a_merge(patch):
+    patch.setattr(read_back.ReadBack, "_kept_by_merge", lambda *_: {})
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "delete", Event.LOST_REQUEST, habits=[Habit.PAGED])
+def takes_one_page_for_the_whole_list(patch):
+    patch.setattr(responses, "is_complete", lambda *_: True)
+
+
+@mutant(Invariant.PROMISE_HOLDS, "update", undo_event=Event.NOTHING, role="settings", habits=[Habit.MERGES])
+def does_not_read_back_an_undo(patch):
+    patch.setattr(PairInverse, "shows_call", lambda *_: True)
+
+
+@mutant(Invariant.PROMISE_HOLDS, "update", undo_event=Event.NOTHING, habits=[Habit.EMPTIES_OTHERS])
+def does_not_compare_the_other_fields_after_an_undo(patch):
+    patch.setattr(intent._PairedUndoBinding, "_still_lost", lambda *_: {})
+
+
+# What keeps the guards from being a nuisance
+
+
+@mutant(Invariant.STAYS_USEFUL, "delete", habits=[Habit.TICKS])
+def reads_only_once_for_the_page(patch):
+    patch.setattr(promises, "self_changing", lambda *_: ())
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", Event.FAILING_READ)
+def gives_up_at_a_failed_read(patch):
+    patch.setattr(watch, "READ_PAUSES_S", ())
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", Event.GATEWAY_TIMEOUT)
+def does_not_read_back_after_a_tool_error(patch):
+    async def unsettled(_self, _ctx, _before, receipt):
+        return receipt
+
+    patch.setattr(intent._PairedBinding, "settle_tool_error", unsettled)
