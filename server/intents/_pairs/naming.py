@@ -1,0 +1,138 @@
+"""Tells whether a response has the object that a call asked for, and gives that object its name on the page."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from server.intents._pairs.call import PairedCall
+from server.intents._pairs.matching import FIELD_GROUPS
+from server.intents._pairs.reports import read_report
+from server.intents.declared._fields.references import (
+    ID_KEYS,
+    NUMBER_KEYS,
+    is_empty,
+    plain_name,
+    snake_case,
+    title_of,
+    values_at,
+)
+from server.intents.declared.expressions import BadValue, evaluate
+
+_ADDRESS_CHARS_MAX: Final = 20
+"""A longer address, such as a UUID, tells the approver nothing beside a title."""
+_TITLE_LINE: Final = re.compile(r"(?im)^(?:#+ +|[-* ]{0,4}(?:title|name|summary|subject)\**:\** +)(.+)")
+_TEXT_KEYS: Final = ("body", "text", "content", "description", "message", "path", "filename")
+
+
+class _Address(NamedTuple):
+    """The argument that identifies the object itself, such as `issue_number`, as opposed to its project or owner.
+
+    is_guess: its name does not say so, but the call has no other candidate.
+    """
+
+    name: str
+    value: str | int
+    is_guess: bool = False
+
+    @property
+    def suffix(self) -> str:
+        return self.name.rpartition("_")[2]
+
+
+def _own_address(call: PairedCall) -> _Address | None:
+    candidates = [
+        _Address(snake_case(name), value) for name, value in call.identity.items() if type(value) in (str, int)
+    ]
+    candidates.sort()
+    noun_words = set(call.pair.noun.lower().split())
+    for suffixes in (ID_KEYS, ("name", "slug", "title", "path", *noun_words)):
+        for candidate in candidates:
+            prefix = candidate.name.split("_")[:-1]
+            concerns_noun = not prefix or not noun_words.isdisjoint(prefix)
+            if candidate.suffix in suffixes and concerns_noun:
+                return candidate
+    remaining = [each for each in candidates if each.suffix in ID_KEYS] or candidates
+    if len(remaining) == 1:
+        return remaining[0]._replace(is_guess=True)
+    return None
+
+
+def is_own(call: PairedCall, item: Any, *, is_member: bool = False) -> bool | None:
+    """Whether the object has the ID that was asked for. None if it shows no comparable one."""
+    address = _own_address(call)
+    if address is None or not isinstance(item, dict):
+        return None
+    if address.is_guess and is_member:
+        return None
+    wanted = plain_name(str(address.value))
+    texts = [plain_name(each) for each in item.values() if isinstance(each, str)]
+    if not wanted.isdecimal() and wanted in texts:
+        return True
+    shown = [plain_name(str(each)) for each in _shown_ids(item, address, is_member=is_member)]
+    comparable = [each for each in shown if each.isdecimal() == wanted.isdecimal()]
+    if wanted in comparable:
+        return True
+    # The only ID in a URL may be that of the object's owner, such as its zone.
+    may_be_owner = address.is_guess and bool(call.method)
+    if not comparable or may_be_owner:
+        return None
+    return False
+
+
+def _shown_ids(item: dict[str, Any], address: _Address, *, is_member: bool) -> list[Any]:
+    """Return the object's values that the address may stand for, from the closest kind of field that it has."""
+    if same_name := values_at(item, [plain_name(address.name)]):
+        return same_name
+    if address.suffix in NUMBER_KEYS:
+        numbers = values_at(item, NUMBER_KEYS)
+        if numbers or is_member:  # a member's own ID says nothing about the number of the list's owner
+            return numbers
+    if address.suffix in ID_KEYS:
+        return values_at(item, ID_KEYS)
+    return values_at(item, [address.suffix])
+
+
+def name_of(call: PairedCall, item: Any) -> str:
+    """Return, for example, `2 “Login fails”`."""
+    title = " ".join(_title(call, item).split())
+    own = _own_address(call)
+    address = _whole_address(call) if own is None else str(own.value)
+    if not title or title == address:
+        return address
+    is_telling = len(address) < _ADDRESS_CHARS_MAX and plain_name(address) != plain_name(title)
+    if own is not None and is_telling:
+        return f"{address} “{title}”"
+    return f"“{title}”"
+
+
+def _whole_address(call: PairedCall) -> str:
+    return "/".join(str(call.identity[name]) for name in sorted(call.identity))
+
+
+def _title(call: PairedCall, item: Any) -> str:
+    if call.pair.title:
+        with suppress(BadValue):
+            title = evaluate(call.pair.title, {"item": item, "args": call.arguments})
+            return "" if is_empty(title) else str(title)
+    if report := read_report(call, item):
+        return report.title
+    if isinstance(item, str) and not call.pair.item:
+        line = _TITLE_LINE.search(item)
+        return line[1] if line else ""
+    if isinstance(item, dict):
+        return _title_of_record(item, plain_name(call.pair.noun))
+    return ""
+
+
+def _title_of_record(item: dict[str, Any], noun: str) -> str:
+    """An object without a title, such as a comment, is named by its text."""
+    places = [item, *(item.get(name) for name in (*FIELD_GROUPS, "data", "metadata"))]
+    for place in places:
+        if title := title_of(place):
+            return title
+    for place in places:
+        if texts := values_at(place, (f"{noun}name", f"{noun}title", *_TEXT_KEYS)):
+            return str(texts[0])
+    return ""
