@@ -6,7 +6,6 @@ Digests of the result are stored with waiting commands, so it must stay the same
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
@@ -16,6 +15,7 @@ from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.references import ID_KEYS, values_at
 from server.intents.declared._fields.steady import steady, without_relative_times
 from server.intents.declared._fields.times import parse_time
+from server.machine import SystemClock
 
 WHOLE: Final = "value"
 """The label of an object that has no fields."""
@@ -77,7 +77,9 @@ def _is_recent_activity(value: Any, terms: Terms) -> bool:
     is_chosen_by_person = moment.minute % 5 == 0 and not moment.second and not moment.microsecond
     if is_chosen_by_person:
         return False
-    return terms.accepted_at_ms / 1000 - RECENT_S <= moment.timestamp() <= time.time() + _CLOCK_SKEW_S
+    earliest_s = terms.accepted_at_ms / 1000 - RECENT_S
+    latest_s = SystemClock().now_ms() / 1000 + _CLOCK_SKEW_S
+    return earliest_s <= moment.timestamp() <= latest_s
 
 
 def _labelled(members: Mapping[str, Any], path: str = "", depth: int = 1) -> Iterator[tuple[str, Any]]:
