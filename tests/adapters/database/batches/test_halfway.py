@@ -83,3 +83,17 @@ async def test_batches_that_fail_halfway_are_announced_with_their_status(lite, t
         _, alerts, _ = await shown_to_people(agent.desk)
     (line,) = alerts["commands.failed"].lines
     assert f"{change['command_id']} stopped after {DONE} of {ROWS} rows" in line
+
+
+async def test_batches_that_skip_rows_are_announced_with_their_status(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await held_halfway(agent)
+        lite.sql(f"DELETE FROM item WHERE id > {ROWS - 3}")
+        await operator(agent, "resume", change["command_id"])
+        status = await agent.ended(change)
+        _, alerts, _ = await shown_to_people(agent.desk)
+    assert total(lite) == ROWS - 3
+    (line,) = alerts["commands.failed"].lines
+    shortfall = f"did not update 3 of the {ROWS} chosen rows"
+    assert shortfall in status["say_to_user"]
+    assert f"{change['command_id']} {shortfall}" in line
