@@ -12,7 +12,7 @@ from execution.core._calls.existing import steps_found_existing, was_already_the
 from execution.core._calls.read_back import (
     ALSO_LOST,
     DIFFERS,
-    LOST,
+    LOST_VALUES,
     NOT_STORED,
     NOTICE,
     PARTIAL,
@@ -91,7 +91,7 @@ def _describe(found: Mapping[str, Any]) -> StatusMessage:
         outcome = "ran, but the server's read does not show everything as it was approved"
     elif found[READ_BACK] == ALSO_LOST:
         outcome = "ran, but the object also lost values that the page did not show"
-        return StatusMessage(outcome, (f"Its result has their earlier values under `{LOST}`.",))
+        return StatusMessage(outcome, (f"Its result has their earlier values under `{LOST_VALUES}`.",))
     elif _differs(found):
         outcome = "ran, but when Remit read the object back, nothing had changed and the new values were missing"
     else:

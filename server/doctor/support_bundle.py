@@ -36,7 +36,7 @@ from execution.core._calls.check_fields import (
     STARTUP_FIELD,
     WARNING_FIELD,
 )
-from execution.core._calls.read_back import LOST, NEW_KEYS, NOT_STORED, STORED
+from execution.core._calls.read_back import LOST_VALUES, NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF
@@ -75,7 +75,7 @@ _CONTENT_FIELDS: Final = (
     PARTS_FIELD,
     KEPT_FIELD,
     GUARD_FIELD,
-    LOST,
+    LOST_VALUES,
     STORED,
     NOT_STORED,
     NEW_KEYS,

@@ -53,7 +53,7 @@ class PostgresqlBatcher(Batcher):
     def holds_filled_value(self, table: Table, column: Column, value: str) -> list[str]:
         """The catalog keeps that value, also if the default was `now()` or has been dropped since."""
         attribute = f"attrelid = CAST({literal(table.sql)} AS regclass) AND attname = {literal(column.name)}"
-        filled = f"SELECT CAST(attmissingval AS text) FROM pg_catalog.pg_attribute WHERE {attribute}"  # noqa: S608
+        filled = f"SELECT CAST(attmissingval AS text) FROM pg_catalog.pg_attribute WHERE {attribute}"  # noqa: S608 (the names are quoted literals)
         return [f"CAST(ARRAY[{value}] AS text) = ({filled})"]
 
     async def definitions(self, views: Collection[Table], calls: Collection[str]) -> list[tuple[str, str]]:

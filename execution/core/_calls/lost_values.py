@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.read_back import LOST
+from execution.core._calls.read_back import LOST_VALUES
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 
@@ -16,4 +16,4 @@ VALUES_LOST: Final = "values_lost"
 def has_lost_values(saga: SagaState) -> bool:
     """Whether the result of one of its steps reports such a loss."""
     receipts = (row.receipt for row in saga.members if row.kind is CommandKind.STEP and row.receipt)
-    return any(LOST in full_receipt(saga, parse_receipt(receipt)).data for receipt in receipts)
+    return any(LOST_VALUES in full_receipt(saga, parse_receipt(receipt)).data for receipt in receipts)

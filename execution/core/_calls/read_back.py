@@ -13,7 +13,7 @@ SHOWN_OTHERWISE: Final = "shown_otherwise"
 """A read that may be wrong, or may alter what it returns, shows other values. STORED has them."""
 ALSO_LOST: Final = "also_lost"
 """The approved values were stored, but the object lost others."""
-LOST: Final = "remit_lost"
+LOST_VALUES: Final = "remit_lost"
 """The earlier values of the fields that lost data beyond what was approved, as text."""
 STORED: Final = "remit_stored"
 """What the system has in the places that differ, as text."""
@@ -27,7 +27,7 @@ PARTIAL: Final = "remit_partial"
 """Marks the result of a write that took effect without a request that must follow it."""
 UNFINISHED: Final = "unfinished"
 """In such a result, a sentence that says what is missing."""
-_FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST)
+_FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST_VALUES)
 
 
 def without_read_back(data: Mapping[str, Any]) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.read_back import (
     ALSO_LOST,
     DIFFERS,
-    LOST,
+    LOST_VALUES,
     NOTICE,
     READ_BACK,
     REMARK,
@@ -143,7 +143,7 @@ class ReadBack:
         if effects.lost:
             loss = f"The server emptied {listed(effects.lost)}, or dropped members there. No undo puts that back."
             found[NOTICE] = f"{loss} {found.get(NOTICE, '')}".rstrip()
-            found[LOST] = stored_text(effects.lost, secrets_of(ctx.settings))
+            found[LOST_VALUES] = stored_text(effects.lost, secrets_of(ctx.settings))
             found.setdefault(READ_BACK, ALSO_LOST)
             found.update(deleted_copy(ctx, self.earlier.item))
 

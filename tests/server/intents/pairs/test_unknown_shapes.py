@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core._calls.read_back import LOST, NOTICE, READ_BACK
+from execution.core._calls.read_back import LOST_VALUES, NOTICE, READ_BACK
 from server.intents._pairs import wording
 from server.intents._pairs.guard import value_digest
 from server.intents._pairs.planned import EarlierCalls
@@ -76,7 +76,7 @@ def test_members_that_a_server_keeps_are_announced_and_not_verified():
 def test_only_lost_data_costs_the_verification(sent, other, after, is_loss):
     before = {"room": "Room 1", "done": True, "other": other}
     found = read_back(sent, before, before | sent | {"other": after})
-    assert (LOST in found, NOTICE in found, "`other`" in "".join(found.values())) == (is_loss, is_loss, True)
+    assert (LOST_VALUES in found, NOTICE in found, "`other`" in "".join(found.values())) == (is_loss, is_loss, True)
 
 
 @pytest.mark.parametrize(
