@@ -1,0 +1,87 @@
+"""Articles and edits to which a release gave search fields are finished and undone, judged by the public page."""
+
+import pytest
+
+from tests.e2e.http_world import http_agent, reachable
+from tests.e2e.real import fresh_name, rows_of
+from tests.e2e.world import Home, answer
+from tests.editorial.steps import new_article
+from tests.support.releases import RELEASED, ReleasedHome
+from tests.support.wordpress.plugins import head_of, set_search_fields, with_plugins
+
+pytestmark = pytest.mark.services
+SITE = '[site.blog]\nurl = "{url}"\nuser = "{user}"\npassword_file = "secrets/site.password"\n'
+CANONICAL = "https://example.org/jam/?a=1&b=2"
+SEARCH = {"seo": {"title": "Plums & 糖", "keyphrase": "jam", "canonical": CANONICAL}, "meta_description": "Boil them."}
+PROPOSED = (["Plums & 糖"], ["Boil them."], [CANONICAL])
+
+
+def home_for(release, folder, wordpress):
+    old = ReleasedHome(folder / "home", release)
+    assert old.remit("init", "--operator", "olivia").code == 0
+    editor = wordpress.users["editor"]
+    settings = old.path / "remit.toml"
+    general = settings.read_text().partition("[site.blog]")[0]
+    settings.write_text(general + SITE.format(url=wordpress.url, user=editor.login))
+    (old.path / "secrets/site.password").touch(mode=0o600)
+    (old.path / "secrets/site.password").write_text(editor.application_password)
+    old.issue("--site", "blog", "--uses", "20", "--open", "20")
+    return old
+
+
+def write_post(wordpress):
+    post = wordpress.rest("POST", "/wp/v2/posts", {"title": fresh_name(), "content": "<p>Jam</p>", "status": "publish"})
+    set_search_fields(wordpress, post.body["id"], title="Earlier title", description="Earlier description")
+    return post.body
+
+
+def search_fields(url):
+    head = head_of(url)
+    return head.titles, head.descriptions, head.canonicals
+
+
+async def edit_of(agent, post):
+    found = answer(await agent.call("query_command_status", site="blog", post=str(post["id"])))
+    return found["edit"]["arguments"] | SEARCH
+
+
+async def finish(home, agent, command_id):
+    assert (await agent.settled(command_id))["state"] == "AWAITING_APPROVAL"
+    assert home.approve(command_id).code == 0
+    status = await agent.settled(command_id)
+    assert status["state"] == "SUCCESS", status
+    return status
+
+
+@pytest.mark.parametrize("release", ["0da69a13"], indirect=True)
+async def test_released_search_fields_are_published_and_restored(release, tmp_path, wordpress):
+    with with_plugins(wordpress, "yoast"):
+        old = home_for(release, tmp_path, wordpress)
+        token = old.token.read_text().strip()
+        posts = {name: write_post(wordpress) for name in ("done edit", "waiting edit")}
+        original = {name: search_fields(post["link"]) for name, post in posts.items()}
+        ids = {}
+        with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
+            async with http_agent(server.mcp, token) as agent:
+                proposals = {name: await edit_of(agent, post) for name, post in posts.items()}
+                proposals["waiting article"] = new_article(**SEARCH)
+                for name, proposal in proposals.items():
+                    ids[name] = answer(await agent.call("propose_publish", **proposal))["command_id"]
+                    assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
+                await finish(old, agent, ids["done edit"])
+
+        new = Home(old.path)
+        assert new.remit("upgrade", "--check").code == 0
+        assert new.remit("migrate").code == 0
+        with reachable(new) as server:
+            async with http_agent(server.mcp, token) as agent:
+                for name in ("waiting edit", "waiting article"):
+                    assert answer(await agent.call("propose_publish", **proposals[name]))["command_id"] == ids[name]
+                    assert search_fields((await finish(new, agent, ids[name]))["url"]) == PROPOSED
+                for name, post in posts.items():
+                    assert search_fields(post["link"]) == PROPOSED
+                    undo = answer(await agent.call("propose_publish", undo=ids[name]))
+                    await finish(new, agent, undo["command_id"])
+                    assert search_fields(post["link"]) == original[name]
+    assert [row.status for row in rows_of(wordpress, proposals["waiting article"]["title"])] == ["publish"]
+    assert new.remit("verify").code == 0
