@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from execution.api.redaction import mask_secrets
-from execution.core._calls.check_fields import MEMO_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._plans.groups import link_of, progress_of
 from execution.core.command import parse_params, receipt_from_json
 from execution.core.events import canonical
@@ -28,9 +28,10 @@ def pack_memo(memo: Mapping[str, str], secrets: Collection[str]) -> str:
 
 def memo_of(data: Mapping[str, Any]) -> dict[str, str]:
     """Return the memo in a check's result. It is empty if the preview left none."""
-    if MEMO_FIELD not in data:
+    packed = PreviewData.of(data).packed_memo
+    if packed is None:
         return {}
-    return dict(json.loads(zlib.decompress(base64.b64decode(data[MEMO_FIELD]))))
+    return dict(json.loads(zlib.decompress(base64.b64decode(packed))))
 
 
 def result_in_plan(root_id: str, gate: str, conn: Connection) -> Receipt | None:

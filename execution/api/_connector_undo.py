@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -27,7 +26,7 @@ from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical
@@ -114,8 +113,10 @@ class _UndoSupport:
     original: ConnectorBinding
 
     def outlook(self, params: Mapping[str, Any], results: Mapping[str, Receipt]) -> UndoOutlook:
-        found = next((each.data[OUTLOOK_FIELD] for each in results.values() if OUTLOOK_FIELD in each.data), None)
-        return UndoOutlook(**json.loads(str(found))) if found else UndoOutlook(kind="undoable")
+        for receipt in results.values():
+            if outlook := PreviewData.of(receipt.data).outlook:
+                return UndoOutlook(**outlook)
+        return UndoOutlook(kind="undoable")
 
     def is_undone(self, conn: Connection, root: Command) -> bool:
         return undone_by(conn, root) is not None

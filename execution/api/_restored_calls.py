@@ -11,7 +11,7 @@ from functools import partial
 from execution.api._saved_secrets import decrypted, protected_readings
 from execution.api._watch import Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
-from execution.core._calls.check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import Readings, is_same_state, to_document
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
@@ -82,17 +82,24 @@ async def _is_as_previewed(
     """Whether the preview would still show the same change. None if the command has no diff to compare."""
     check = next((each for each in binding.intent.checks if each.name == watch.guard), None)
     signed = context.receipts.get(binding.gate_name(check.name)) if check else None
-    if check is None or signed is None or signed.data.keys().isdisjoint((STATE_FIELD, DIFF_FIELD)):
+    if check is None or signed is None:
+        return None
+    earlier = PreviewData.of(signed.data)
+    if earlier.state_digest is None and earlier.diff is None:
         return None
     found = await binding._run_check(check, ports, context)
     if isinstance(found, CannotTell):
         return found
     if not isinstance(found, Receipt):
         return False
-    if signed.data.get(CHANGE_FIELD) and signed.data[CHANGE_FIELD] == found.data.get(CHANGE_FIELD):
+    latest = PreviewData.of(found.data)
+    if earlier.edit_digest and earlier.edit_digest == latest.edit_digest:
         return True  # the lines of an edit are untouched, whatever has happened to the rest
-    field = STATE_FIELD if STATE_FIELD in signed.data else DIFF_FIELD  # release 0.3.0 signed only the diff of an edit
-    return signed.data[field] == found.data.get(field) if signed.data[field] else None
+    if earlier.state_digest:
+        return earlier.state_digest == latest.state_digest
+    if earlier.state_digest is None and earlier.diff:  # release 0.3.0 signed only the diff of an edit
+        return earlier.diff == latest.diff
+    return None
 
 
 def _adopted(watch: Watch, ctx: AnyContext, now: Readings) -> Present:

@@ -25,8 +25,8 @@ from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._calls.attachments import full_receipt, is_erased, unsealed_plan
 from execution.core._calls.batches import has_left_some_for_later, has_stopped_early, runs_in_batches
-from execution.core._calls.check_fields import OUTLOOK_FIELD, WARNING_FIELD
 from execution.core._calls.existing import steps_found_existing, was_already_there
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import from_document, is_same_state
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import has_tool_error
@@ -225,8 +225,8 @@ class _UndoSupport:
 
     def outlook(self, params: Mapping[str, Any], results: Mapping[str, Receipt]) -> UndoOutlook:
         for receipt in results.values():
-            if found := receipt.data.get(OUTLOOK_FIELD):
-                return UndoOutlook(**json.loads(str(found)))
+            if outlook := PreviewData.of(receipt.data).outlook:
+                return UndoOutlook(**outlook)
         if (known := self.versions.get(params.get("definition", self.current))) is None:
             return UndoOutlook(kind="final", note="")
         binding = known[1]
@@ -405,9 +405,9 @@ def _warning_of_final_call(saga: SagaState) -> str:
     """A preview can find an obstacle that the saved values do not show, such as a link."""
     for row in saga.members:
         data = full_receipt(saga, parse_receipt(row.receipt)).data if row.receipt else {}
-        outlook = json.loads(str(data.get(OUTLOOK_FIELD, "{}")))
-        if WARNING_FIELD in data and outlook.get("kind") == "final" and not is_on_request(outlook.get("note", "")):
-            return str(data[WARNING_FIELD])
+        preview = PreviewData.of(data)
+        if preview.warning is not None and preview.is_final and not is_on_request(preview.outlook.get("note", "")):
+            return preview.warning
     return ""
 
 

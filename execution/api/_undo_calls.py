@@ -17,7 +17,7 @@ from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import (
     CURRENT,
     STATE_UNCLEAR,
@@ -27,7 +27,6 @@ from execution.core._calls.readings import (
     to_document,
 )
 from execution.core._calls.undo import CHANGED_SINCE, UNDOES
-from execution.core._plans.projection import STATE_FIELD
 from execution.core._plans.undo_projection import active_undo_projection
 from execution.core.command import SagaState, StepContext
 from execution.core.definition import Action, CheckFinding
@@ -129,14 +128,15 @@ class UndoBinding(BoundIntent):
         if not verdict.is_certain:
             shown = replace(shown, data={**shown.data, "warning": _UNCERTAIN})
         if self._warns_of_unseen_uses(ctx):
-            shown = replace(shown, data={**shown.data, WARNING_FIELD: _UNSEEN_USES})
+            shown = replace(shown, data=replace(PreviewData.of(shown.data), warning=_UNSEEN_USES).stored())
         state = hashlib.sha256(canonical([to_document(ctx.before), context.params.get(CALLS)]).encode()).hexdigest()
-        return own_result(ctx, {**undo_fields(ctx, self.inverse), **shown.data, STATE_FIELD: state}).receipt()
+        preview = PreviewData.of({**undo_fields(ctx, self.inverse), **shown.data})
+        return own_result(ctx, replace(preview, state_digest=state).stored()).receipt()
 
     def _warns_of_unseen_uses(self, ctx: UndoContext) -> bool:
         signed = ctx.results.get(ctx.step)
         if signed is not None:  # the check must find what an earlier release signed
-            return WARNING_FIELD in signed.data
+            return PreviewData.of(signed.data).warning is not None
         return isinstance(self.inverse, InverseOfObjects) and any(map(self.inverse.deletes_created_object, ctx.calls))
 
     def guard(self, ports: Ports, earlier: StepContext) -> UndoGuard:

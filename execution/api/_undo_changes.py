@@ -10,10 +10,10 @@ from execution.api._change_results import stored_changes
 from execution.api._watch import UndoContext
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.text._plurals import plural
 from execution.views._change_lists import PLAIN_KIND
-from execution.views.titles import TITLE_FIELD, shorten_title
+from execution.views.titles import shorten_title
 
 _OPPOSITE: Final = {ChangeAction.CREATE: ChangeAction.DELETE, ChangeAction.DELETE: ChangeAction.CREATE}
 _TITLES: Final = {
@@ -34,8 +34,8 @@ class InverseWithChanges(Protocol):
 def undo_fields(ctx: UndoContext, inverse: object) -> dict[str, Any]:
     """Return the list and the title for the result of an undo's check, or nothing if the changes are not known."""
     signed = ctx.results.get(ctx.step)
-    if signed is not None and CHANGES_FIELD not in signed.data:  # the check must find what an earlier release signed
-        return {}
+    if signed is not None and PreviewData.of(signed.data).changes_json is None:
+        return {}  # the check must find what an earlier release signed
     original = inverse.original_changes(ctx) if isinstance(inverse, InverseWithChanges) else None
     original = original or _signed_list(ctx)
     if original is None or not original.changes:
@@ -43,11 +43,11 @@ def undo_fields(ctx: UndoContext, inverse: object) -> dict[str, Any]:
     changes = ChangeList(tuple(map(_reversed, reversed(original.changes))), original.is_complete)
     stored = stored_changes(changes, secrets_of(ctx.settings))
     title = _title(ChangeList.from_json(stored))
-    return {CHANGES_FIELD: stored, **({TITLE_FIELD: shorten_title(title)} if title else {})}
+    return PreviewData(changes_json=stored, title=shorten_title(title) if title else None).stored()
 
 
 def _signed_list(ctx: UndoContext) -> ChangeList | None:
-    lists = (result.data.get(CHANGES_FIELD) for name, result in ctx.results.items() if name != ctx.step)
+    lists = (PreviewData.of(result.data).changes_json for name, result in ctx.results.items() if name != ctx.step)
     return next((ChangeList.from_json(each) for each in lists if each), None)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
@@ -12,7 +12,8 @@ from execution.api._saved_secrets import decrypted_values
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, never_saved, secrets_of
 from execution.core._calls.attachments import unsealed_plan
-from execution.core._calls.check_fields import CHANGE_FIELD, PARTS_FIELD, STATE_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import STATE_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.states import State
@@ -43,15 +44,16 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
     if guard is None:
         return
     approved = ctx.results[guard].data if guard in ctx.results else {}
+    preview = PreviewData.of(approved)
     for name, found in now.items():
         if approved.get(state_field(name), found.digest) == found.digest:
             continue
-        if name == CURRENT and _is_same_edit(watch, ctx, approved, found):
+        if name == CURRENT and _is_same_edit(watch, ctx, preview, found):
             continue
-        if name == CURRENT and PARTS_FIELD in approved and await _has_only_own_additions(ctx, ports, approved, found):
+        if name == CURRENT and await _has_only_own_additions(ctx, ports, preview, found):
             continue
         own = await _own_changes(ctx, ports, found.object, approved[state_field(name)])
-        if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, approved, own, found)):
+        if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, preview, own, found)):
             raise Unprepared(FailureClass.BUSINESS, guard)
 
 
@@ -63,12 +65,14 @@ def part_digests(value: Any) -> list[str]:
     return [Reading.of(value).digest[:_PART_CHARS]]
 
 
-async def _has_only_own_additions(ctx: AnyContext, ports: Ports, approved: Mapping[str, Any], found: Reading) -> bool:
+async def _has_only_own_additions(ctx: AnyContext, ports: Ports, approved: PreviewData, found: Reading) -> bool:
     """Whether earlier proposals ran meanwhile, and the object has only values that were shown or that they wrote."""
+    if approved.part_digests is None:
+        return False
     if found.missing or ports.journal is None or contains_secret(found.value, secrets_of(ctx.settings)):
         return False
     written = await ports.journal.read(partial(_arguments_while_waiting, ctx.command_id))
-    known = {*approved[PARTS_FIELD].split(), *part_digests(written)}
+    known = {*approved.part_digests.split(), *part_digests(written)}
     return bool(written) and known.issuperset(part_digests(found.value))
 
 
@@ -77,23 +81,23 @@ def _arguments_while_waiting(root_id: str, conn: Connection) -> list[Any]:
     return [unsealed_plan(call).get("arguments") for call in calls if call.root.state is State.SUCCESS]
 
 
-def _is_same_edit(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], found: Reading) -> bool:
-    if CHANGE_FIELD not in approved or found.missing:
+def _is_same_edit(watch: Watch, ctx: AnyContext, approved: PreviewData, found: Reading) -> bool:
+    if approved.edit_digest is None or found.missing:
         return False
-    return bool(approved[CHANGE_FIELD] == edit_digest(ctx, *watch.sides(ctx, found)))
+    return approved.edit_digest == edit_digest(ctx, *watch.sides(ctx, found))
 
 
-def _may_follow(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], own: _OwnChanges, found: Reading) -> bool:
+def _may_follow(watch: Watch, ctx: AnyContext, approved: PreviewData, own: _OwnChanges, found: Reading) -> bool:
     """Earlier proposals must not lead the write to something that nobody was warned of, or an edit to other lines."""
     secrets = never_saved(secrets_of(ctx.settings))
-    if found.missing or (WARNING_FIELD not in approved and contains_secret(found.value, secrets)):
+    if found.missing or (approved.warning is None and contains_secret(found.value, secrets)):
         return False
     now = watch.sides(ctx, found)
     require_safe_write(ctx, found, now[1])
-    if CHANGE_FIELD not in approved or now[1] is None:  # an edit that no longer applies gets the system's own error
+    if approved.edit_digest is None or now[1] is None:  # an edit that no longer applies gets the system's own error
         return True
     earlier = Reading.of(own.approved_value)
-    if earlier.digest != approved[STATE_FIELD]:  # only a digest of it was saved
+    if earlier.digest != approved.state_digest:  # only a digest of it was saved
         return False
     from execution.text._changed_lines import changes_same_place  # only workers get here
 

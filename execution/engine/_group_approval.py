@@ -18,7 +18,7 @@ from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
 from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
-from execution.core._calls.check_fields import DIFFERENCE_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._decisions.apply import record_message
 from execution.core._decisions.schedules import signed_renewal_ms
 from execution.core._plans.groups import (
@@ -38,7 +38,7 @@ from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.engine._group_preview import CHANGED, DIFF, NOTHING_READ, Preview
+from execution.engine._group_preview import CHANGED, NOTHING_READ, Preview
 from execution.engine._renewals import offer_renewal, with_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_proposer, is_withdrawn, matches_shown_text
@@ -118,8 +118,8 @@ def _end_changed_call(gate_id: str, draft: UnitOfWork) -> None:
     """Pass on what a connector says has changed since the plan's preview."""
     for row in draft.saga.members:
         data = full_receipt(draft.saga, parse_receipt(row.receipt)).data if row.receipt else {}
-        if difference := data.get(DIFFERENCE_FIELD):
-            record_message(draft, gate_id, CannotTell(code=CHANGED, message=str(difference)), of_write=True)
+        if difference := PreviewData.of(data).difference:
+            record_message(draft, gate_id, CannotTell(code=CHANGED, message=difference), of_write=True)
     _end_call("failed", CHANGED, draft)
 
 
@@ -254,7 +254,7 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
             if is_provisional(shown):
                 return _NOT_FORESEEN
             # A diff means that the call would overwrite something else. Other values can depend on earlier calls.
-            return CHANGED if DIFF in shown.data else _READ_DIFFERS
+            return _READ_DIFFERS if PreviewData.of(shown.data).diff is None else CHANGED
     unseen = [receipt for gate, receipt in read.items() if gate not in evidence.preview.results]
     if unseen and (is_high_risk or any(map(replaces_unseen_object, unseen))):
         return _READ_DIFFERS

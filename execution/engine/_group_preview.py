@@ -15,7 +15,8 @@ from _remit.progress import report_progress
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import SALT, unsealed_plan
-from execution.core._calls.check_fields import ADVISORY_FIELD, DIFF_FIELD, DIFFERENCE_FIELD
+from execution.core._calls.check_fields import DIFF_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.refusals import REFUSALS
 from execution.core._decisions.outage import is_outage
@@ -157,10 +158,13 @@ async def find_change(
             return CallRefusal(position, DAMAGED)
         found = now.receipts
         for gate, signed in Preview.of(document).receipts.items():
-            if not same_finding(signed, real := found.get(gate, NOTHING_READ)):
-                return CallRefusal(position, CHANGED, str(real.data.get(DIFFERENCE_FIELD, "")))
-            is_only_shown = advisory and signed.data.get(ADVISORY_FIELD)
-            if is_only_shown and outdated is None and signed.data.get(DIFF) != real.data.get(DIFF):
+            real = found.get(gate, NOTHING_READ)
+            earlier = PreviewData.of(signed.data)
+            latest = PreviewData.of(real.data)
+            if not same_finding(signed, real):
+                return CallRefusal(position, CHANGED, latest.difference or "")
+            is_only_shown = advisory and earlier.is_advisory
+            if is_only_shown and outdated is None and earlier.diff != latest.diff:
                 outdated = CallRefusal(position, OTHER_DIFF)
     return outdated
 

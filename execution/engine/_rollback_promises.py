@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.undo_projection import may_be_same_name, may_be_within
@@ -72,7 +72,7 @@ class RollbackPromises:
         if not isinstance(support, FootprintSupport):
             return outlook
         system = (call.params["intent"], call.proposal.site)
-        if not call.uses and not any(OUTLOOK_FIELD in each.data for each in context.receipts.values()):
+        if not call.uses and not any(PreviewData.of(each.data).outlook for each in context.receipts.values()):
             reading = support.read_outlook(self._env.performer.ports, context, is_stale=system in self._systems)
             found = await self._env.performer.read(reading)
             if isinstance(found, CannotTell):

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from capabilities._access_limits import NO_LIMITS
 from execution.core._calls.attachments import opened_receipt
-from execution.core._calls.check_fields import FACTS_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Command, parse_params
 from execution.core.definition import CheckFinding
@@ -45,7 +45,9 @@ async def command_limit_problem(env: WorkerContext, root: Command, checks: Itera
 async def preview_limit_finding(env: WorkerContext, root: Command, check: Receipt) -> CheckFinding | None:
     """Return the finding that ends the command if this check is a preview of something that it may not change."""
     check = opened_receipt(check)
-    problem = await command_limit_problem(env, root, [check]) if FACTS_FIELD in check.data else None
+    if PreviewData.of(check.data).facts_json is None:
+        return None
+    problem = await command_limit_problem(env, root, [check])
     return CheckFinding(code=OUTSIDE_ACCESS, where=root.object_id, message=problem, is_final=True) if problem else None
 
 

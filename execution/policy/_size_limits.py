@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.core._calls.changes import ChangeAction
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.signed_changes import signed_changes
 from execution.policy._rule_facts import preview_facts
 
@@ -57,7 +57,7 @@ def measure_call(system: str, results: Mapping[str, Mapping[str, Any]], *, is_fi
         rows=max(count(*ChangeAction), rows if isinstance(rows, int) else 0),
         deleted=count(ChangeAction.DELETE),
         undescribed=count(ChangeAction.UNKNOWN),
-        is_uncounted=not listed.is_complete and any(WARNING_FIELD in each for each in data),
+        is_uncounted=not listed.is_complete and any(PreviewData.of(each).warning is not None for each in data),
         may_delete=any(ChangeAction.DELETE in (fact if isinstance(fact, list) else [fact]) for fact in facts.values()),
         is_final=not is_undo and (is_final or any(change.irreversible for change in listed.changes)),
     )

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 from capabilities._access_limits import NO_LIMITS, AccessLimits, common_names
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, UNSEEN_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core.command import Command
 from execution.core.outcomes import Receipt
 
@@ -51,14 +51,15 @@ def limit_problem(
         return None
     if not allowed:
         return f"This access no longer allows changes to {system}. {_NO_WORKAROUND}"
-    problem = _preview_problem(allowed, next((each.data for each in checks if FACTS_FIELD in each.data), {}))
+    previews = (PreviewData.of(each.data) for each in checks)
+    problem = _preview_problem(allowed, next((each for each in previews if each.facts_json is not None), PreviewData()))
     return problem and f"This access may change only these tables of {system}: {', '.join(allowed)}. {problem}"
 
 
-def _preview_problem(allowed: tuple[str, ...], preview: Mapping[str, Any]) -> str | None:
+def _preview_problem(allowed: tuple[str, ...], preview: PreviewData) -> str | None:
     try:
-        tables = json.loads(preview[FACTS_FIELD])[TABLES_FACT]
-        changes = ChangeList.from_json(preview[CHANGES_FIELD])
+        tables = json.loads(preview.facts_json or "")[TABLES_FACT]
+        changes = ChangeList.from_json(preview.changes_json or "")
     except (KeyError, ValueError):  # masking a secret can break the JSON
         tables = None
     if not isinstance(tables, list):
@@ -71,7 +72,7 @@ def _preview_problem(allowed: tuple[str, ...], preview: Mapping[str, Any]) -> st
             f"{changes.unlisted} {_NO_WORKAROUND}"
         )
     is_bounded = changes.is_complete or changes.reach is not None
-    if not is_bounded or UNSEEN_FIELD in preview:
+    if not is_bounded or preview.is_unseen:
         cause = changes.unlisted or "Remit cannot list all of its changes."
         return f"The call could change other tables too. {cause} {_NO_WORKAROUND}"
     return None

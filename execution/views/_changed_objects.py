@@ -11,7 +11,7 @@ from uuid import UUID
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import Change, ChangeAction, ChangeValue, field_json
-from execution.core._calls.check_fields import DIFF_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
@@ -103,7 +103,7 @@ def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:
     if every := unpack([data]):
         return [ChangedObject(change) for change in every]
     changes = signed_changes([data]).changes
-    diff = str(data.get(DIFF_FIELD, ""))
+    diff = PreviewData.of(data).diff or ""
     sections = _SECTION.split(diff)[1:]
     if not sections and len(changes) == 1:
         sections = diff.split("\n", 2)[2:]

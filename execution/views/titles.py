@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_params, full_receipt
+from execution.core._calls.check_fields import TITLE_FIELD as TITLE_FIELD
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
@@ -16,8 +17,6 @@ from execution.text._plurals import and_more
 TITLE_CHARS_MAX: Final = 100
 SPOKEN_CHARS_MAX: Final = 80
 """For a title inside a sentence."""
-TITLE_FIELD: Final = "remit_title"
-"""In the result of a check, a title that depends on what the check has read."""
 UNDO_PREFIX: Final = "Undo: "
 _NAMES_SHOWN_MAX: Final = 5
 _NAME_CHARS_MAX: Final = 40

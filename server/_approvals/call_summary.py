@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core._calls.changes import Change, ChangeAction
-from execution.core._calls.check_fields import DELETED_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.undo import undoes
 from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.request import CustomApprovalScreen
@@ -70,7 +70,7 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
         all_count=listed.all_count,
         doubts=doubts,
-        has_deleted_copy=any(DELETED_FIELD in data for data in results),
+        has_deleted_copy=any(PreviewData.of(data).packed_deleted_copy for data in results),
     )
 
 

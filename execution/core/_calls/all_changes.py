@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from execution.core._calls.changes import Change, ChangeAction, ChangeValue, DecimalText, is_decimal
-from execution.core._calls.check_fields import ALL_CHANGES_FIELD
+from execution.core._calls.preview_data import PreviewData
 
 PACKED_BYTES_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = (1_000, 100, 10)
@@ -71,7 +71,7 @@ def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> obj
 
 def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
     """Return the changes that the data of a call's checks holds. Empty if the page itself shows them all."""
-    packed = (data[ALL_CHANGES_FIELD] for data in results if ALL_CHANGES_FIELD in data)
+    packed = filter(None, (PreviewData.of(data).packed_changes for data in results))
     return [
         Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=_side(before), after=_side(after))
         for text in packed

@@ -13,7 +13,7 @@ from itertools import takewhile
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.check_fields import BATCHES_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core.command import Attempt, Command, SagaState, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import Absent, Landed, Receipt
@@ -114,7 +114,7 @@ def recorded_progress(saga: SagaState) -> Progress | None:
 def runs_in_batches(saga: SagaState) -> bool:
     """Whether the command's preview has announced batches."""
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
-    return any(BATCHES_FIELD in full_receipt(saga, parse_receipt(each)).data for each in checks)
+    return any(PreviewData.of(full_receipt(saga, parse_receipt(each)).data).is_in_batches for each in checks)
 
 
 def is_amid_batches(saga: SagaState) -> bool:

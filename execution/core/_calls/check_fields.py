@@ -4,6 +4,8 @@ from typing import Final
 
 PREFIX: Final = "remit_"
 """Starts the name of each of these fields. Screens do not list them among the values that a check has read."""
+TITLE_FIELD: Final = "remit_title"
+"""A title that depends on what the check has read."""
 DIFF_FIELD: Final = "remit_diff"
 """The diff for the approver."""
 FORMER_DIFF_FIELD: Final = "remit_former_diff"

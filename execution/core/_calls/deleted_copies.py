@@ -9,16 +9,20 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from execution.core._calls.all_changes import PACKED_BYTES_MAX
-from execution.core._calls.check_fields import DELETED_FIELD
+from execution.core._calls.preview_data import PreviewData
 
 
 def pack_copy(value: Any) -> dict[str, str]:
     """Return the field that holds a masked value, or none if the value is too large."""
     packed = zlib.compress(json.dumps(value).encode())
-    return {DELETED_FIELD: base64.b64encode(packed).decode()} if len(packed) <= PACKED_BYTES_MAX else {}
+    if len(packed) > PACKED_BYTES_MAX:
+        return {}
+    return PreviewData(packed_deleted_copy=base64.b64encode(packed).decode()).stored()
 
 
 def unpack_copy(results: Iterable[Mapping[str, Any]]) -> Any:
     """Return the copy in the data of a call's checks, or None."""
-    packed = next((data[DELETED_FIELD] for data in results if DELETED_FIELD in data), None)
-    return None if packed is None else json.loads(zlib.decompress(base64.b64decode(packed)))
+    for data in results:
+        if packed := PreviewData.of(data).packed_deleted_copy:
+            return json.loads(zlib.decompress(base64.b64decode(packed)))
+    return None

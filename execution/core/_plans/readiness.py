@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any, ClassVar, Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.check_fields import STARTUP_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._plans.groups import listed_calls
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.events import canonical
@@ -156,8 +156,8 @@ def awaited_positions(group: Command, finished: int) -> range:
 def startup_in(results: Iterable[Mapping[str, Any]]) -> Startup | None:
     """Return the startup in the data of a call's checks."""
     for data in results:
-        if STARTUP_FIELD in data:
-            fields = json.loads(str(data[STARTUP_FIELD]))
+        if text := PreviewData.of(data).startup_json:
+            fields = json.loads(text)
             return Startup(fields["wait_s"], tuple(map(tuple, fields["reads"])))
     return None
 

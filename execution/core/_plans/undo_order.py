@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from execution.core._calls.changes import ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._plans.readiness import startup_in
 
 UNDO_FIRST: Final = "undo_first"
@@ -55,5 +55,5 @@ def _calls_on(objects: set[_Object], earlier: Sequence[ChangeList]) -> list[int]
 def _change_list(results: Iterable[Mapping[str, Any]]) -> ChangeList:
     for data in results:
         with suppress(KeyError, ValueError):  # a mask may have cut through the JSON
-            return ChangeList.from_json(str(data[CHANGES_FIELD]))
+            return ChangeList.from_json(PreviewData.of(data).changes_json or "")
     return ChangeList()

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from typing import Final
 
 from rich.console import RenderableType
 
-from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.preview_data import PreviewData
 from server._approvals.approvals import CustomApprovalScreen
 from server.authoring._trial import TrialReport
 from server.cli._approvals.view import quote_untrusted, render_cautions, render_custom_intent, render_summary
@@ -34,8 +33,8 @@ def show_trial(report: TrialReport, output: Output) -> None:
 
 
 def _undo_outlook(page: CustomApprovalScreen) -> dict[str, str]:
-    results = (result["data"] for result in page.subject["facts"].values())
-    return next((json.loads(data[OUTLOOK_FIELD]) for data in results if OUTLOOK_FIELD in data), {})
+    outlooks = (PreviewData.of(result["data"]).outlook for result in page.subject["facts"].values())
+    return next(filter(None, outlooks), {})
 
 
 def _render_report(report: TrialReport) -> Iterator[RenderableType]:

@@ -6,7 +6,7 @@ A server that restarts, or the process of another worker, is back at its configu
 from __future__ import annotations
 
 from execution.api.model import Result
-from execution.core._calls.check_fields import CONTEXT_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.refusals import CONTEXT_SWITCHED
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared
@@ -31,6 +31,6 @@ async def session_state(file: WrappedFile, tool: WrappedTool, ctx: DeclaredConte
     await upstream.check_tools([])  # replaces a session that has ended
     switch_id = upstream.connection.latest_call_id(file.switch_calls)
     signed = ctx.results.get(ctx.step)
-    if signed is not None and signed.data.get(CONTEXT_FIELD) != switch_id:
+    if signed is not None and PreviewData.of(signed.data).context_switch_id != switch_id:
         raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED)
-    return Result(ctx.step, data={CONTEXT_FIELD: switch_id}) if switch_id else True
+    return Result(ctx.step, data=PreviewData(context_switch_id=switch_id).stored()) if switch_id else True

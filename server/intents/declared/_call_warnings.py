@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 from execution.api._compare import own_result
 from execution.api.model import Result
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.preview_data import PreviewData
 from server.intents.declared._planned_reads import present_name, with_other_object
 from server.intents.declared._watch import DeclaredWatch, object_name
 from server.intents.declared.expressions import Scope, condition_holds
@@ -24,8 +25,9 @@ async def with_warnings(declaration: Declaration, preview: Preview | None, ctx: 
     if not (warnings and result):
         return result
     data = result.data if isinstance(result, Result) else {}
-    text = " ".join(filter(None, (data.get(WARNING_FIELD), *warnings)))
-    return own_result(ctx, {**data, WARNING_FIELD: text})
+    found = PreviewData.of(data)
+    text = " ".join(filter(None, (found.warning, *warnings)))
+    return own_result(ctx, replace(found, warning=text).stored())
 
 
 def _present_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -13,21 +12,12 @@ from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import (
-    CHANGE_FIELD,
-    DIFF_FIELD,
-    FOLLOWS_FIELD,
-    NAMED_FIELD,
-    PARTS_FIELD,
-    STATE_FIELD,
-    STEADY_FIELD,
-    WARNING_FIELD,
-)
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import CURRENT, Reading
 from execution.core._plans.projection import active_projection
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
-from execution.views.titles import TITLE_FIELD, shorten_title
+from execution.views.titles import shorten_title
 from server.intents.declared._call_warnings import with_warnings
 from server.intents.declared._declared_changes import changes_field, named_changes, value_change
 from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
@@ -89,28 +79,24 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     is_missing = is_absent(current, response, scope)
     await note_affected_objects(declaration, ctx, scope)
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=is_missing):
-        return own_result(ctx, {FOLLOWS_FIELD: True, STATE_FIELD: Reading.of(value).digest})
+        return own_result(ctx, PreviewData(follows_earlier_calls=True, state_digest=Reading.of(value).digest).stored())
     result = compare(ctx, value, proposed, unreadable=response.is_error and not is_missing)
     page = partial_list(current, response, value)
     signed = ctx.results.get(ctx.step)
-    steady = _steady_field(current, value, proposed)
+    steady = _steady_digest(current, value, proposed)
     if steady and signed is None:
-        result = own_result(ctx, {**result.data, **steady})
-    elif steady and signed is not None and signed.data.get(STEADY_FIELD) == steady[STEADY_FIELD]:
+        result = own_result(ctx, replace(PreviewData.of(result.data), steady_digest=steady).stored())
+    elif steady and signed is not None and PreviewData.of(signed.data).steady_digest == steady:
         return own_result(ctx, signed.data)
     if page is None or (signed is not None and signed.data == result.data):  # an earlier release gave no warning
         return result
-    return own_result(ctx, _with_warning(result.data, page.warning))
+    return own_result(ctx, PreviewData.of(result.data).with_warning(page.warning).stored())
 
 
-def _steady_field(current: CurrentValueTable, value: Any, proposed: Any) -> dict[str, str]:
-    from server.intents.declared._fields.api_guards import steady_field  # only workers get here
+def _steady_digest(current: CurrentValueTable, value: Any, proposed: Any) -> str | None:
+    from server.intents.declared._fields.api_guards import steady_digest  # only workers get here
 
-    return steady_field(current, value, proposed)
-
-
-def _with_warning(data: Mapping[str, Any], warning: str) -> dict[str, Any]:
-    return {**data, WARNING_FIELD: f"{data.get(WARNING_FIELD, '')} {warning}".lstrip()}
+    return steady_digest(current, value, proposed)
 
 
 async def _compare_with_reading(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
@@ -128,45 +114,48 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     if reading is None:
         return own_result(ctx, UNSEEN)
     require_safe_write(ctx, reading, proposed, is_edit=current.proposes_from_state)
-    data: dict[str, Any] = {STATE_FIELD: reading.digest, NAMED_FIELD: bool(reading.object)}
+    preview = PreviewData(state_digest=reading.digest, is_named=bool(reading.object))
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading.is_absent):
         outlook = {} if reading.is_absent else outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=True)
         listed = changes_field(ctx, named_changes(declaration, scope))
-        return own_result(ctx, {**data, FOLLOWS_FIELD: True, **outlook, **listed})
+        return own_result(ctx, replace(preview, follows_earlier_calls=True).stored() | outlook | listed)
     sides = (value, proposed) if is_predicted else None
-    data |= describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
-    data |= _steady_field(current, value, proposed)
+    described = describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
+    preview = PreviewData.of(preview.stored() | described)
+    preview = replace(preview, steady_digest=_steady_digest(current, value, proposed))
     if isinstance(reading, PageReading):
-        data = _with_warning(data, reading.page.warning)
-    if not current.guard and DIFF_FIELD in data:
-        data |= _edit_fields(ctx, reading, (value, proposed), is_warned=WARNING_FIELD in data)
-    is_stale = _may_follow_other_tool(declaration, current, ctx) and DIFF_FIELD in data
+        preview = preview.with_warning(reading.page.warning)
+    if not current.guard and preview.diff is not None:
+        preview = _able_to_follow(preview, ctx, reading, (value, proposed))
+    is_stale = _may_follow_other_tool(declaration, current, ctx) and preview.diff is not None
     if is_stale:
-        data |= {FOLLOWS_FIELD: True, DIFF_FIELD: f"{data[DIFF_FIELD]}\n{_BEFORE_EARLIER_CALLS}"}
-    data |= outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
+        preview = replace(preview, follows_earlier_calls=True, diff=f"{preview.diff}\n{_BEFORE_EARLIER_CALLS}")
+    outlook = outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
     changes = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
     if isinstance(reading, PageReading):
         changes = replace(changes, is_complete=False)
-    data |= changes_field(ctx, changes)
-    return own_result(ctx, data | _title_field(current, ctx, scope, reading))
+    preview = replace(preview, title=_title(current, ctx, scope, reading))
+    return own_result(ctx, preview.stored() | outlook | changes_field(ctx, changes))
 
 
-def _edit_fields(ctx: DeclaredContext, reading: Reading, sides: tuple[Any, Any], *, is_warned: bool) -> dict[str, str]:
-    """Return what lets a call follow other changes. Those to an object with a name are traced by that name."""
-    fields = {CHANGE_FIELD: edit_digest(ctx, *sides)}
-    if not (reading.object or is_warned):
-        fields[PARTS_FIELD] = " ".join(part_digests(reading.value)[:_PARTS_MAX])
-    return fields
+def _able_to_follow(
+    preview: PreviewData, ctx: DeclaredContext, reading: Reading, sides: tuple[Any, Any]
+) -> PreviewData:
+    """Add what lets a call follow other changes. Those to an object with a name are traced by that name."""
+    preview = replace(preview, edit_digest=edit_digest(ctx, *sides))
+    if reading.object or preview.warning is not None:
+        return preview
+    return replace(preview, part_digests=" ".join(part_digests(reading.value)[:_PARTS_MAX]))
 
 
-def _title_field(current: CurrentValueTable, ctx: DeclaredContext, scope: Scope, reading: Reading) -> dict[str, str]:
+def _title(current: CurrentValueTable, ctx: DeclaredContext, scope: Scope, reading: Reading) -> str | None:
     """An object that exists but has no exact value counts as an empty text, so that the title does not call it new."""
     if current.title and reading.digest:
         value = reading.whole if isinstance(reading, PartialReading) else reading.value
         with suppress(BadValue):
             title = render_text(current.title, {**scope, "before": "" if reading.missing else value})
-            return {TITLE_FIELD: shorten_title(mask_secrets(title, secrets_of(ctx.settings)))}
-    return {}
+            return shorten_title(mask_secrets(title, secrets_of(ctx.settings)))
+    return None
 
 
 def _may_follow_other_tool(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> bool:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from execution.api._change_results import stored_changes
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import Reading
 from execution.text._lost_text import describe_loss
 from server.intents.declared._watch import object_name
@@ -22,7 +22,9 @@ _FOLDER_DIGEST: Final = Reading.of({"file": False}).digest
 
 def changes_field(ctx: DeclaredContext, changes: ChangeList | None) -> dict[str, str]:
     """Return a list as a field of a check's result."""
-    return {} if changes is None else {CHANGES_FIELD: stored_changes(changes, secrets_of(ctx.settings))}
+    if changes is None:
+        return {}
+    return PreviewData(changes_json=stored_changes(changes, secrets_of(ctx.settings))).stored()
 
 
 def named_changes(declaration: Declaration, scope: Scope, before: Any = None) -> ChangeList | None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any, Final
 
 from execution.api._undo import outlook_of
 from execution.api._watch import for_journal
 from execution.api.redaction import secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._calls.check_fields import OUTLOOK_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import Readings
 from execution.core.events import canonical
 from server.intents.declared._inverse import DeclaredInverse
@@ -22,19 +22,19 @@ from server.intents.declared.schema import Declaration
 
 def outlook_field(outlook: UndoOutlook) -> dict[str, Any]:
     """Return the outlook as a field of a check's result."""
-    return {OUTLOOK_FIELD: canonical(asdict(outlook))}
+    return PreviewData(outlook_json=canonical(asdict(outlook))).stored()
 
 
 CHANGES_NOTHING: Final = outlook_field(UndoOutlook(kind="stays", note="It changes nothing."))
 UNKNOWN_STATE: Final = outlook_field(UndoOutlook(kind="final", note="Remit cannot tell what state it will find."))
-UNSEEN: Final = {
-    **UNKNOWN_STATE,
-    UNSEEN_FIELD: True,
-    WARNING_FIELD: (
+UNSEEN: Final = replace(
+    PreviewData.of(UNKNOWN_STATE),
+    is_unseen=True,
+    warning=(
         "Remit cannot show what this call replaces, because it cannot predict what an earlier call leaves there. "
         "If there is anything to replace, you are asked again at this call's turn."
     ),
-}
+).stored()
 
 
 def outlook_fields(

@@ -11,7 +11,7 @@ from execution.api._write_guard import state_field
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import Reading
 from execution.core._plans.planned_objects import PlannedObjects
 from execution.core._plans.projection import active_projection
@@ -75,7 +75,7 @@ async def _describe(
     data: dict[str, Any] = {state_field(name): known[name].digest for name in moves}
     if warning := await _move_warning(declaration, ctx, scope, known):
         warning = mask_secrets(warning, secrets_of(ctx.settings))
-        return data | {WARNING_FIELD: warning} | outlook_field(UndoOutlook(kind="final"))
+        return data | PreviewData(warning=warning).stored() | outlook_field(UndoOutlook(kind="final"))
     if len(known) < len(declaration.watch):
         return data | (UNKNOWN_STATE if any(entry.refuse for entry in declaration.undo or ()) else {})
     saved = {name: as_saved(declaration.watch[name], each) for name, each in known.items()}

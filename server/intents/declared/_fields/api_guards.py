@@ -7,23 +7,22 @@ from __future__ import annotations
 
 from typing import Any
 
-from execution.core._calls.check_fields import STEADY_FIELD
 from execution.core._calls.readings import Reading
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.values import WrittenField
 from server.intents.declared.schema import CurrentValueTable
 
 
-def steady_field(current: CurrentValueTable, value: Any, proposed: Any) -> dict[str, str]:
-    """Return the field of a check's result, or nothing if the whole value must stay the same."""
+def steady_digest(current: CurrentValueTable, value: Any, proposed: Any) -> str | None:
+    """Return the second digest, or None if the whole value must stay the same."""
     if not (current.request and isinstance(value, dict)):
-        return {}
+        return None
     if not current.proposed and "own_fields(" in (current.value or ""):
-        return {STEADY_FIELD: Reading.of(steady(value)).digest}
+        return Reading.of(steady(value)).digest
     sent = proposed if isinstance(proposed, dict) else {}
     fields = (
         WrittenField(path=(name,), label=name, sources=(name,), given=sent[name], stored=value[name])
         for name in sent.keys() & value.keys()
     )
     references = {each.label: each.guarded for each in fields if each.is_reference}
-    return {STEADY_FIELD: Reading.of(value | references).digest} if references else {}
+    return Reading.of(value | references).digest if references else None

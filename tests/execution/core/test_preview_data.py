@@ -1,0 +1,24 @@
+"""A check's result is signed, so its typed form must give back exactly the dictionary that it was made from."""
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from execution.core._calls import check_fields
+from execution.core._calls.preview_data import PreviewData
+from execution.core.events import canonical
+
+KNOWN = [value for name, value in vars(check_fields).items() if name.endswith("_FIELD")]
+NAMES = st.sampled_from([*KNOWN, "remit_state_source", "remit_later", "digest", "diff", "others"])
+VALUES = st.none() | st.booleans() | st.integers(0, 2) | st.text(max_size=2)
+
+
+@settings(max_examples=40)
+@given(st.dictionaries(NAMES, VALUES))
+def test_any_result_is_stored_again_as_it_was(data):
+    assert canonical(PreviewData.of(data).stored()) == canonical(data)
+
+
+def test_an_intents_own_values_are_not_taken_for_fields():
+    preview = PreviewData.of({"remit_diff": "+a", "remit_named": False, "warning": "own"})
+    assert preview == PreviewData(diff="+a", is_named=False, others={"warning": "own"})
+    assert preview.with_warning("One.").with_warning("Two.").stored()["remit_warning"] == "One. Two."
