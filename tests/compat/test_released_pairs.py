@@ -110,28 +110,29 @@ def paired_home(release, folder, tracker, api):
 
 async def write_history(old):
     """Return the ID of each proposal's last command."""
-    ids = {}
+    ids, hashes = {}, {}
     with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
         async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
             for name, proposal in PROPOSALS.items():
                 ids[name] = answer(await agent.call(**proposal))["command_id"]
                 expected = "SUCCESS" if name.startswith("ruled") else "AWAITING_APPROVAL"
-                assert (await agent.settled(ids[name]))["state"] == expected, name
+                status = await agent.settled(ids[name])
+                assert status["state"] == expected, name
+                hashes[name] = status.get("approval", {}).get("content_hash")
             for name in named("done", "undoing"):
-                approve(old, ids[name])
+                approve(old, ids[name], hashes[name])
                 assert (await agent.settled(ids[name]))["state"] == "SUCCESS", name
             for name in named("undoing"):
                 ids[name] = answer(await agent.call("propose_undo", command_id=ids[name]))["command_id"]
                 assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
     for name in named("approved"):
-        approve(old, ids[name])
+        approve(old, ids[name], hashes[name])
     return ids
 
 
-def approve(old, command_id):
-    shown = old.remit("approve", command_id, "--show").document
+def approve(old, command_id, content_hash):
     (key,) = old.path.glob("operators/*.pem")
-    assert old.remit("approve", command_id, "--hash", shown["content_hash"], "--operator-key", str(key)).code == 0
+    assert old.remit("approve", command_id, "--hash", content_hash, "--operator-key", str(key)).code == 0
 
 
 @pytest.mark.parametrize("release", ["0da69a13"], indirect=True)
