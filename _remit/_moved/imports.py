@@ -31,7 +31,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server._clients.files": ("os:",),
     "server.cli._history.ls_view": ("server.agent_api.results:format_time",),
     "server.console.rendering": ("execution.views.outages:describe_outage", "execution.views.outages:outage_advice"),
-    "server.doctor": ("server.doctor.report:BoundReport", "server.doctor.report:LookupReport"),
+    "server.doctor": (
+        "server.doctor.report:BoundReport",
+        "server.doctor.report:LookupReport",
+        "remit._compat.signatures:check_connectors",
+    ),
     "server.doctor.outages": (
         "execution.text.timestamps:format_timestamp",
         "execution.views.outages:describe_outage",

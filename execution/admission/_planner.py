@@ -53,13 +53,23 @@ class Planner:
         self._planner_locks = WeakValueDictionary[str, asyncio.Lock]()
 
     async def identify(
-        self, proposal: Proposal, proposer: Proposer, *, is_signed: bool = False
+        self,
+        proposal: Proposal,
+        proposer: Proposer | str | None = None,
+        *,
+        is_signed: bool = False,
+        tenant: str | None = None,
     ) -> tuple[CatalogEntry, Proposal]:
         """Return the intent, and the proposal under the ID that the journal knows. Raises IntakeRefused.
 
         An existing object keeps its ID after `erasable` was changed, so that a retry still finds its command.
         A call that `is_signed` as part of a plan never moves to the object of another request.
+        Callers of 0.7.0 and earlier give only a `tenant`, also in place of `proposer`. Request IDs are then ignored.
         """
+        caller = tenant if proposer is None else proposer
+        if caller is None:
+            raise TypeError("identify() needs a proposer or a tenant")
+        tenant_name = caller if isinstance(caller, str) else caller.tenant
         intent = self._catalog.intents.get(proposal.intent)
         if intent is None:
             raise IntakeRefused("unknown_intent", field="intent")
@@ -68,11 +78,13 @@ class Planner:
 
         def read_journal(conn: Connection) -> Proposal:
             known = proposal
-            if proposal.other_id and has_other_id(intent, proposal, proposer.tenant, conn):
+            if proposal.other_id and has_other_id(intent, proposal, tenant_name, conn):
                 known = replace(proposal, object_id=proposal.other_id, other_id="")
+            if isinstance(caller, str):
+                return known
             if is_signed:
-                return with_own_object(self._catalog, known, proposer)
-            return resolve_object(conn, self._catalog, known, proposer)
+                return with_own_object(self._catalog, known, caller)
+            return resolve_object(conn, self._catalog, known, caller)
 
         return intent, await self._store.hot(PrefetchingWork(read_journal))
 

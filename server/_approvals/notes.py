@@ -57,13 +57,14 @@ _NO_ACCESS: Final = {
 
 
 def approval_notes(
-    conn: Connection, saga: SagaState, now_ms: int, config: Config, unfinished: Unfinished | None = None
+    conn: Connection, saga: SagaState, now_ms: int, config: Config | None = None, unfinished: Unfinished | None = None
 ) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
     notes += _finished_batches(saga)
     notes += run_time_notes(saga)
-    notes += _proposer_without_access(config, root, now_ms)
+    if config is not None:
+        notes += _proposer_without_access(config, root, now_ms)
     notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += request_notes(conn, saga, now_ms)

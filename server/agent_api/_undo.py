@@ -84,7 +84,7 @@ class Withdrawn:
     """The command was the agent's unfinished proposal or plan, and is being stopped. In a dry run, it goes on."""
 
     command_id: str
-    capability: Capability
+    capability: Capability | None = None
 
 
 def withdrawal_preview(view: CommandView) -> Preview:
@@ -125,10 +125,10 @@ class UndoAuthorizer:
     gateway: Gateway
     store: Store
     catalog: Catalog
-    withdrawals: Withdrawals
+    withdrawals: Withdrawals | None = None
 
     async def withdraw_or_authorize(
-        self, request: UndoCall, caller: Caller, now_ms: int
+        self, request: UndoCall, caller: Caller, now_ms: int = 0
     ) -> Withdrawn | AuthorizedProposal:
         """Withdraw the command if it is unfinished, and otherwise return its undo. Raises GatewayRefused."""
         gateway = self.gateway
@@ -141,7 +141,8 @@ class UndoAuthorizer:
         if all(detail.intent is GrantAction.QUERY for detail in capability.claims.details):
             raise await gateway.refuse(standard_refusal("intent_not_granted"), capability, NAME, "command")
         try:
-            if await self.withdrawals.withdraw(view.command_id, capability.claims.sub, dry_run=request.preview):
+            agent = capability.claims.sub
+            if self.withdrawals and await self.withdrawals.withdraw(view.command_id, agent, dry_run=request.preview):
                 return Withdrawn(view.command_id, capability)
             found = await self.store.read(
                 partial(build_request, catalog=self.catalog, root_id=view.command_id, now_ms=now_ms)

@@ -30,7 +30,7 @@ class Audience(Enum):
     EVERYONE = auto()
 
 
-async def check_route(visit: OperatorRequest, audience: Audience) -> None:
+async def check_route(visit: OperatorRequest, audience: Audience = Audience.SEES_ALL) -> None:
     """Raise CommandFailed unless the person may use this route, and see the command or review that it names."""
     if visit.viewer.sees_all:
         return

@@ -22,6 +22,7 @@ from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.sandbox_timings import SANDBOX_VALUES, is_sandbox
 from server.doctor import (
     _bypasses,
+    _connectors,
     checkpoints,
     clock,
     decisions,
@@ -40,7 +41,6 @@ from server.doctor import (
 )
 from server.doctor._advice import with_hardening_as_notes
 from server.doctor._backups import check_backups, check_personal_backups
-from server.doctor._connectors import check_connectors
 from server.doctor.report import CheckResult, DoctorReport, label_symptoms
 from server.installation import Installation
 from server.machine import SystemClock
@@ -158,7 +158,7 @@ async def _check_systems(at: Installation, *, offline: bool) -> DoctorReport:
         else:
             probed = () if offline else await systems.run_probes(outside.ports)
         if not offline:
-            report = await check_connectors(at, outside.ports, conditions)
+            report = await _connectors.check_connectors(at, outside.ports, conditions)
         bounds = systems.bound_reports(outside.ports)
     finally:
         await outside.aclose()

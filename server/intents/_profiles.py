@@ -34,6 +34,7 @@ from server.intents._profile_files import (
     Profile,
     Tables,
     is_described,
+    known_profiles,
 )
 from server.intents._wrapped.toml_text import toml_lines
 from server.intents.declared.history import text_digest
@@ -92,9 +93,19 @@ class ProfileMatch:
         return " ".join(f"Releases before {each.before} {each.problem}." for each in self.profile.older)
 
 
-def matching_profile(text: str, profiles: Sequence[Profile], origin: ServerOrigin) -> ProfileMatch | None:
-    """Return the profile for a server's file, if there is one. That of its package comes before any other."""
-    tables = _by_server_name(tomllib.loads(text).get("tools", {}))
+def matching_profile(
+    text: str, profiles: Sequence[Profile] | None = None, origin: ServerOrigin | None = None
+) -> ProfileMatch | None:
+    """Return the profile for a server's file, if there is one. That of its package comes before any other.
+
+    By default, the bundled profiles are tried, and the origin is read from the file.
+    """
+    file = tomllib.loads(text)
+    if profiles is None:
+        profiles = known_profiles()
+    if origin is None:
+        origin = ServerOrigin.of(file, Path())
+    tables = _by_server_name(file.get("tools", {}))
     applied = applied_profiles(text)
     matches = []
     for general in profiles:

@@ -51,6 +51,12 @@ def parameters(value):
     """Map each parameter to its position (None if keyword-only) and whether it is required."""
     if not (callable(value) and (inspect.isroutine(value) or inspect.isclass(value))):
         return {}
+    return signature_of(value)
+
+
+@functools.cache
+def signature_of(value):
+    """Most values are asked for once for each release, and under each module that imports them."""
     try:
         found = inspect.signature(value).parameters.values()
     except ValueError:
@@ -106,6 +112,17 @@ def imported_names(outline):
                 yield f"{path}:{name} ({statement})"
 
 
+def imported_values(outline, packages):
+    """Yield what public modules import from Remit's private ones. A program can call it under that public name."""
+    for path, imported in outline["imported"].items():
+        module = importlib.import_module(path)
+        for name, statement in imported:
+            source = statement.split()[1]
+            is_internal = source.partition(".")[0] in packages and is_private(source)
+            if is_internal and not name.startswith("_") and hasattr(module, name):
+                yield f"{path}:{name}", getattr(module, name)
+
+
 def flags(command, path):
     yield path
     for parameter in command.params:
@@ -117,6 +134,8 @@ def flags(command, path):
 def surface(outline):
     packages = {"remit", "_remit", *outline["packages"]}
     values = dict(public_values(outline))
+    if "_remit" in outline["packages"]:  # imported names are promised from 0.2.0 on
+        values |= imported_values(outline, packages)
     names = {name: parameters(value) for name, value in values.items()}
     codes, fields = [], []
     for name, cls in values.items():

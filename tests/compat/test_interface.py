@@ -14,6 +14,11 @@ from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 
 pytestmark = pytest.mark.xdist_group("compat")
+SHARED_POSITIONS = {
+    "execution.admission.intake:Planner.identify": "tenant",
+    "server.doctor:check_connectors": "catalog",
+}
+"""Releases had different parameters in one position, and the type tells them apart. See `test_released_calls.py`."""
 
 
 @pytest.fixture(scope="session")
@@ -54,11 +59,11 @@ def test_names_that_released_modules_imported_are_still_there(surfaces, release)
     assert not missing, "\n".join(missing)
 
 
-def incompatibilities(old, new):
+def incompatibilities(old, new, shared):
     for name, parameter in old.items():
         if name not in new:
             yield f"{name} was removed"
-        elif parameter["position"] not in (None, new[name]["position"]):
+        elif name != shared and parameter["position"] not in (None, new[name]["position"]):
             yield f"{name} changed position"
     for name, parameter in new.items():
         if parameter["required"] and not old.get(name, {}).get("required"):
@@ -66,11 +71,12 @@ def incompatibilities(old, new):
 
 
 def test_released_calls_still_match_their_signatures(surfaces):
+    """This covers private definitions that a public module imports, because programs can import them from there."""
     released, current = (surface["names"] for surface in surfaces)
     broken = [
         f"{name}: {problem}"
         for name in sorted(released.keys() & current.keys())
-        for problem in incompatibilities(released[name], current[name])
+        for problem in incompatibilities(released[name], current[name], SHARED_POSITIONS.get(name))
     ]
     assert not broken, "\n".join(broken)
 

@@ -48,13 +48,14 @@ _PARTS_MAX: Final = 2_000
 _BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of the plan may change it first."
 
 
-def current_check(declaration: Declaration) -> Check | None:
+def current_check(declaration: Declaration, current: CurrentValueTable | None = None) -> Check | None:
     """Return the check. It ends with the first step, which may itself change the value."""
-    if declaration.current is None:
+    current = current or declaration.current
+    if current is None:
         test: Any = partial(preview_watched_objects, declaration) if needs_preview(declaration) else None
     else:
         compares = _compare_with_reading if declaration.compares_readings else _compare_with_current
-        test = partial(compares, declaration, declaration.current)
+        test = partial(compares, declaration, current)
     if declaration.warn:
         test = partial(with_warnings, declaration, test)
     return Check(CHANGED, test, message=CHANGED_MESSAGE, until=declaration.steps[0].name) if test else None
