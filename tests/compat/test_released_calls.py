@@ -34,7 +34,7 @@ async def test_identify_finds_an_object_by_its_other_id(world, positional, keywo
 
 async def test_earlier_forms_check_connectors_and_authorize_an_undo(desk, lite):
     lite.sql("CREATE TABLE fee (id integer PRIMARY KEY)")
-    await desk.wrapped("shop", "--database", str(lite.path))
+    assert (await desk.asks("wrap", "shop", "--database", str(lite.path), "--yes")).code == 0
     async with desk.serving() as agent:
         at, ports = agent.installation, agent.ports
         for results in (
