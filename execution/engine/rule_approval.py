@@ -354,7 +354,7 @@ def _paired_objects(saga: SagaState, approval: Approval) -> list[tuple[str, str]
     """Return the digests of the lasting IDs and the name of the object that a pair has shown, if any."""
     subject = full_subject(saga, approval) or {}
     results = [result["data"] for result in subject.get("facts", {}).values()]
-    return [(data[GUARD_FIELD]["identity"], data[NAME_FIELD]) for data in results if GUARD_FIELD in data]
+    return [(data[GUARD_FIELD]["identity"], data.get(NAME_FIELD, "")) for data in results if GUARD_FIELD in data]
 
 
 def _correction_needs_person(conn: Connection, root: Command) -> str | None:
