@@ -17,6 +17,7 @@ from execution.api.compiler import compile_intent
 from execution.api.model import Intent, secret_fields
 from execution.core.outcomes import Unprepared
 from server.authoring import skeletons
+from server.authoring._pair_reads import check_pair_reads, unusable_read_warnings
 from server.authoring._warnings import check_warnings, tool_warnings
 from server.authoring.fixtures import split_command
 from server.authoring.probe import ObservedWrite, empty_write_records
@@ -165,6 +166,7 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
             compile_intent(intent, places)
         else:
             intent.compile(places)
+            check_pair_reads(intent.file)
     except (ConfigError, CommandFailed) as error:
         return {"name": target, "valid": False, "error": {"code": error.code, "message": str(error), "fix": error.fix}}
     steps, warnings = [], [] if places else [f"No settings were checked. They belong in [intent.{intent.name}.PLACE]."]
@@ -178,6 +180,7 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
         warnings += check_warnings(intent)
     else:
         warnings += [f"{tool}: {text}" for tool, each in intent.intents().items() for text in tool_warnings(each)]
+        warnings += unusable_read_warnings(intent.file)
     return {"name": intent.name, "valid": True, "places": list(places), "steps": steps, "warnings": warnings}
 
 

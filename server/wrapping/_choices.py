@@ -80,7 +80,7 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
             choice.mode, choice.note = "off", "no longer on the server"
     known, in_browser = {choice.upstream_name for choice in found.values()}, controls_browser(listed.values())
     for tool in (tool for tool in listed.values() if tool.name not in known):
-        name, suggestion = _table_name(server, tool.name, found), suggest(tool, in_browser=in_browser)
+        name, suggestion = table_name(server, tool.name, found), suggest(tool, in_browser=in_browser)
         found[name] = ToolChoice(
             name=name,
             mode="off" if tables else suggestion.mode,
@@ -131,7 +131,7 @@ def matching_choices(found: Sequence[ToolChoice], option: str, given: Sequence[s
     return matches
 
 
-def _table_name(server: str, tool: str, taken: Collection[str]) -> str:
+def table_name(server: str, tool: str, taken: Collection[str]) -> str:
     """Agents get `propose_SERVER_NAME`, so a prefix that repeats the server's name is dropped."""
     name, room = "_".join(split_words(tool)).removeprefix(f"{server}_"), NAME_CHARS_MAX - len(f"propose_{server}_")
     if name and len(name) <= room and name not in taken:

@@ -58,12 +58,13 @@ class SourceTool:
     line: str = ""
     """The method and path of an API's operation."""
     reader: str = ""
-    """The name of the operation that reads what this one updates or deletes."""
+    """The operation that reads what this one updates or deletes, if that may return credentials."""
     body_doubt: str = ""
     """Why the schema of its request body seems wrong, if so."""
     refinements: Mapping[str, Any] = field(default_factory=dict)
     """Keys that replace those above in a table that is written now. They are not part of the tool's fingerprint, so an
-    improvement of Remit does not look like a change by the server, which would turn the tool off."""
+    improvement of Remit does not look like a change by the server, which would turn the tool off. None leaves a key
+    out."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,6 +72,7 @@ class ToolSource:
     """A system and its tools.
 
     system: the table `[systems.NAME]`. It can refer to `${settings.KEY}` and `${secrets.KEY}`.
+    reads: the operations of an API that its writes could be paired with, whether or not they were chosen.
     settings: keys for remit.toml.
     secrets: values by key, which are saved in private files.
     notes: sentences for the operator.
@@ -81,6 +83,7 @@ class ToolSource:
 
     system: Mapping[str, Any]
     tools: Sequence[SourceTool] = ()
+    reads: Sequence[SourceTool] = ()
     settings: Mapping[str, Any] = field(default_factory=dict)
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     notes: Sequence[str] = ()

@@ -22,6 +22,11 @@ def _word_set(text: str) -> frozenset[str]:
 
 _ADDRESS: Final = _word_set("url urls uri uris iri href endpoint host hostname webhook")
 _CODE: Final = _word_set("sql statement script command cmd code cypher graphql pipeline")
+_IDS: Final = _word_set("count guid id ids iid number uid uuid")
+_LABELS: Final = _word_set("key name names slug status type")
+"""`pipeline_name` names a pipeline. `host_name` is still an address."""
+_OF_PLAIN_CODES: Final = _word_set("area country currency error exit iso lang language locale postal region status zip")
+_QUERY_LANGUAGE: Final = re.compile(r"SELECT|(?i:sql|cypher|graphql)")
 _SENSITIVE: Final = (
     ("may reveal credentials", r"env|environment|(secret|credential|password|token|kubeconfig|apikey)s?|creds"),
     ("may reveal credentials", r"(api|access|private|signing|account) keys?|connection strings?"),
@@ -75,8 +80,7 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
     if tool.unsupported:
         return Suggestion("off", tool.unsupported)
     inputs = set(_input_words(tool.input_schema))
-    about = f"{tool.name} {tool.description} {canonical(tool.input_schema)}"
-    takes_query = "query" in inputs and bool(re.search(r"SELECT|(?i:sql|cypher|graphql)", about))
+    takes_query = "query" in inputs and _names_query_language(tool)
     if (tool.read_only or _is_named_like_read(tool)) and (
         why := credential_risk(tool.name, tool.description, tool.line)
     ):
@@ -94,6 +98,19 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
     if inputs & _CODE or takes_query:
         return Suggestion("ask", "takes SQL or code, so it could write", each_time=True)
     return Suggestion("read")
+
+
+def input_risk(name: str, description: str, schema: Mapping[str, Any]) -> str:
+    """Return why the arguments of a read make it ask, if they do."""
+    return suggest(SourceTool(name=name, description=description, input_schema=schema, call={}, read_only=True)).why
+
+
+def _names_query_language(tool: SourceTool) -> bool:
+    """What the other arguments of a search say, such as "a PostgreSQL-style range", is not about its query."""
+    schema: object = tool.input_schema
+    if "search" in split_words(tool.name):
+        schema = [member for name, member in _inputs(schema) if "query" in split_words(name)]
+    return bool(_QUERY_LANGUAGE.search(f"{tool.name} {tool.description} {canonical(schema)}"))
 
 
 def credential_risk(name: str, description: str, request: str = "") -> str:
@@ -200,13 +217,35 @@ def _is_output_argument(tool: str, name: str, schema: object) -> bool:
     return bool(_OUTPUT.intersection(words) or _SAVES.search(described) or captures)
 
 
-def _input_words(schema: object) -> Iterator[str]:
-    """Yield the words in the names and formats of a schema's properties, at any depth."""
-    if isinstance(schema, dict):
-        names = schema["properties"] if isinstance(schema.get("properties"), dict) else ()
-        yield from split_words(" ".join([*names, schema["format"] if isinstance(schema.get("format"), str) else ""]))
+def _inputs(schema: object) -> Iterator[tuple[str, object]]:
+    """Yield the names and formats of a schema's properties, at any depth, each with its schema."""
+    if isinstance(schema, dict) and isinstance(schema.get("properties"), dict):
+        yield from schema["properties"].items()
+    if isinstance(schema, dict) and isinstance(schema.get("format"), str):
+        yield schema["format"], schema
     for member in schema.values() if isinstance(schema, dict) else schema if isinstance(schema, list) else ():
-        yield from _input_words(member)
+        yield from _inputs(member)
+
+
+def _input_words(schema: object) -> Iterator[str]:
+    """Yield the words that say what the inputs hold. `pipeline_id` holds no pipeline, and `with_url` no URL."""
+    for name, member in _inputs(schema):
+        words = split_words(name)
+        if not words or words[-1] in _IDS or _holds_no_text(member):
+            continue
+        is_plain_code = words[-1] == "code" and not _OF_PLAIN_CODES.isdisjoint(words)
+        if is_plain_code or words[-1] in _LABELS:
+            words = [word for word in words if word not in _CODE]
+        yield from words
+
+
+def _holds_no_text(schema: object) -> bool:
+    if not isinstance(schema, dict):
+        return False
+    if isinstance(schema.get("anyOf"), list) and schema["anyOf"]:
+        return all(map(_holds_no_text, schema["anyOf"]))
+    kinds = schema["type"] if isinstance(schema.get("type"), list) else [schema.get("type")]
+    return all(kind in ("boolean", "integer", "null", "number") for kind in kinds)
 
 
 def split_words(name: str) -> list[str]:

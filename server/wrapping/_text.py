@@ -9,11 +9,11 @@ from typing import Any, Final
 import tomlkit
 
 from server.authoring.workspace import usage_error
-from server.intents._wrapped.file import CALL_KEYS
+from server.intents._wrapped.file import CALL_KEYS, PAIR_READS
 from server.intents._wrapped.toml_text import toml_lines
 from server.wrapping._choices import ToolChoice, tool_fingerprint
 from server.wrapping._openapi.schemas import with_unchecked_body
-from server.wrapping._source import ToolSource
+from server.wrapping._source import SourceTool, ToolSource
 
 _HEADER: Final = """\
 # The tools of "{name}". After editing, run `remit intent check {name}` and restart `remit up`.
@@ -107,7 +107,7 @@ def _tool_definition(choice: ToolChoice) -> dict[str, Any]:
     tool = choice.tool
     assert tool is not None, "only a new or changed tool has a definition"
     keys = {"description": tool.description, **tool.call, **tool.refinements}
-    keys.pop("input_schema", None)
+    keys = {key: value for key, value in keys.items() if value is not None and key != "input_schema"}
     schema = json.dumps(choice.input_schema(choice.mode), ensure_ascii=False)
     return {**keys, "input_schema": schema, "upstream": tool_fingerprint(tool)}
 
@@ -123,6 +123,12 @@ def _tool_table(choice: ToolChoice) -> str:
     if choice.unchecked_body:
         keys["input_schema"] = _unchecked_schema(choice.name, keys, json.loads(keys["input_schema"]))
     return "\n".join(["", f"[tools.{choice.name}]", *(_toml_line(*each) for each in keys.items()), ""])
+
+
+def pair_read_table(name: str, read: SourceTool) -> str:
+    """Return the table of a read that only pairs use."""
+    keys = _tool_definition(ToolChoice(name=name, mode="read", tool=read))
+    return "\n".join([f"[{PAIR_READS}.{name}]", *(_toml_line(*each) for each in keys.items()), ""])
 
 
 def _toml_line(key: str, value: Any) -> str:

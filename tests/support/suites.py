@@ -358,6 +358,7 @@ THIRD_OF_THE_CASES = (
     "tests/server/wrapping/test_folder_rules.py",
     "tests/server/wrapping/test_leaving.py",
     "tests/server/wrapping/test_moved_servers.py",
+    "tests/server/wrapping/test_pair_reads.py",
     "tests/server/wrapping/test_paired_profiles.py",
     "tests/server/wrapping/test_pairing.py",
     "tests/server/wrapping/test_restore.py",

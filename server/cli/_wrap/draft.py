@@ -22,6 +22,7 @@ from server.wrapping import _install, _instruction_size, _text, _warnings
 from server.wrapping._choices import ToolChoice, matching_choices
 from server.wrapping._client_settings.model import Limit
 from server.wrapping._pairing.notes import abilities, ability_lines
+from server.wrapping._pairing.unoffered import with_api_details
 from server.wrapping._source import AdviceNote, RoutineNote, ToolSource, name_list
 from server.wrapping._widening import dropped_setting_notes
 
@@ -167,7 +168,7 @@ class ServerDraft:
         """This follows the profile, whose keys win over a guess."""
         named = {choice.name for _, choice in matching_choices(self.found, "pair", self.pair)}
         to_undo = {choice.name for _, choice in matching_choices(self.found, "undo", self.undo)}
-        text, notes = add_pairs(text, self.rules, named | to_undo)
+        text, notes = add_pairs(with_api_details(text, self.source, self.found), self.rules, named | to_undo)
         tables = tomllib.loads(text)["tools"]
         if named:
             check_paired(self.name, tables, named)

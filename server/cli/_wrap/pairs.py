@@ -12,12 +12,13 @@ from server.intents._profile_arguments import pairs_of
 from server.wrapping._choices import ToolChoice
 from server.wrapping._pairing.changes import pair_changes, with_changes
 from server.wrapping._pairing.notes import mode_advice
+from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import ToolSource, name_list
 
 
 def add_pairs(text: str, rules: RuledTools, named: Collection[str]) -> tuple[str, list[str]]:
     """Return the text and notes. The operator has asked for a change of the tools that are `named`."""
-    tables = tomllib.loads(text)["tools"]
+    tables = tables_for_pairing(tomllib.loads(text))
     changes = pair_changes(tables, named=named)
     notes = [f"{problem}. {fix}" for problem, fix in mode_advice(rules.server, tables)]
     if kept := rules.among([name for name in changes if name not in named]):
@@ -37,13 +38,13 @@ def check_paired(server: str, tables: Mapping[str, Any], named: Collection[str])
 
 
 def unwrapped_read_notes(source: ToolSource, found: Sequence[ToolChoice], tables: Mapping[str, Any]) -> Iterator[str]:
-    """Name the operations of an API that were not chosen, although its writes could be paired with them."""
+    """Name the operations of an API that its writes could be paired with, and that Remit does not use unasked."""
     wrapped = {choice.upstream_name for choice in found}
     missing = {tool.name: tool.reader for tool in source.tools if tool.reader and tool.reader not in wrapped}
     writes = [choice for choice in found if choice.mode == "ask" and choice.upstream_name in missing]
     if writes := [choice for choice in writes if "pair" not in tables[choice.name]]:
         reads = ",".join(sorted({missing[choice.upstream_name] for choice in writes}))
         yield (
-            f"To pair {name_list([choice.name for choice in writes])} with a read, "
-            f"run this again with --operation {reads} --read {reads}."
+            f"Remit cannot show the object of {name_list([choice.name for choice in writes])}, because its read may "
+            f"return credentials. If agents may see that, run this again with --operation {reads} --read {reads}."
         )

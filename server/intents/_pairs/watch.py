@@ -54,7 +54,7 @@ class PairWatch:
         """Read the object. Raises NotShown, or Unprepared while the system is down."""
         read = self.reads.get(call.pair.read)
         allowed = ctx.settings.tools
-        if read is None or (allowed is not None and read.name not in allowed):
+        if read is None or (allowed is not None and read.is_offered and read.name not in allowed):
             raise NotShown(f"the tool {call.pair.read} is not turned on as a read")
         try:
             response = await self._query(read, call, ctx)

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial, reduce
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import BaseModel
 
@@ -43,6 +43,9 @@ from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import CallTable, Declaration, require, suggest_spelling
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
 from server.intents.declared.validation import validate_declaration
+
+if TYPE_CHECKING:
+    from server.intents._pairs.table import PairTable
 
 TURNED_OFF: Final = "tool_turned_off"
 _TURNED_OFF_MESSAGE: Final = "An operator turned this tool off, or it is not allowed in this place."
@@ -93,14 +96,14 @@ class WrappedServer:
         reviewed = ReviewedTools(file.reviewed_input, runtime.history and runtime.history / file.name)
         self._runtime = replace(runtime, reviewed=reviewed)
         self._writes = {tool.name for tool in file.tools if not tool.is_read}
-        self._reads = {tool.name: tool for tool in file.tools if tool.is_read}
+        self._reads = {tool.name: tool for tool in (*file.pair_reads, *file.tools) if tool.is_read}
         self._profiled = {tool.name for tool in file.tools if tool.has_profile}
 
     @cached_property
     def settings(self) -> type[BaseModel]:
         """The model of `[intent.NAME.PLACE]`. Its key `tools` limits the place to some of the tools."""
         file = self.file
-        used = validate_declaration(file.base).union(*(tool.used for tool in file.tools))
+        used = validate_declaration(file.base).union(*(tool.used for tool in (*file.tools, *file.pair_reads)))
         optional = {reference for tool in file.older for reference in tool.used}
         with locate_errors(file.source):
             return settings_model(file.base, used, [*sorted(optional), ("settings", "tools")])
@@ -300,8 +303,14 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         has_diff=tool.declaration.current is not None
         or needs_preview(tool.declaration)
         or any(pair.is_guarded for pair in tool.pairs),
-        has_undo=_has_undo(tool.declaration) or any(pair.action == "update" for pair in tool.pairs),
+        has_undo=_has_undo(tool.declaration) or any(map(_may_be_undone, tool.pairs)),
     )
+
+
+def _may_be_undone(pair: PairTable) -> bool:
+    if any(entry.refuse and entry.when is None for entry in pair.undo):
+        return False
+    return any(entry.is_remote for entry in pair.undo) or (pair.action == "update" and not pair.part)
 
 
 def _has_undo(declaration: Declaration) -> bool:

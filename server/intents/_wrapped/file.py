@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 MODES: Final = ("read", "ask", "off")
 STEP: Final = "call"
+PAIR_READS: Final = "pair_reads"
 TOOLS_MAX: Final = 500
 NAME_CHARS_MAX: Final = 64
 INSTRUCTIONS_CHARS_MAX: Final = 8_000
@@ -48,6 +49,7 @@ _FILE_KEYS: Final = (
     "settings",
     "systems",
     "tools",
+    PAIR_READS,
 )
 UNVERSIONED_KEYS: Final = (
     "run_each_time",
@@ -63,6 +65,7 @@ UNVERSIONED_KEYS: Final = (
     "pair_hash",
     "undo_guess",
     "shown_by_parent",
+    "preconditions",
 )
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", *UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
@@ -94,6 +97,7 @@ class WrappedTool:
     allows_masks: its arguments may contain Remit's masks.
     refusals: conditions on its arguments under which it cannot be proposed, each with its message.
     pairs: the reads that show its object, unless its own keys do that.
+    is_offered: false for a read that only pairs use.
     """
 
     name: str
@@ -115,6 +119,7 @@ class WrappedTool:
     refusals: tuple[tuple[str, str], ...] = ()
     pairs: tuple[PairTable, ...] = ()
     has_profile: bool = False
+    is_offered: bool = True
 
     @property
     def version(self) -> str:
@@ -135,6 +140,8 @@ class WrappedFile:
     tools: tuple[WrappedTool, ...]
     off: tuple[str, ...]
     older: tuple[WrappedTool, ...] = ()
+    pair_reads: tuple[WrappedTool, ...] = ()
+    """The reads that only pairs use."""
     calls_off: frozenset[str] = frozenset()
     """The server's own names for the MCP tools that are off."""
     switch_calls: frozenset[str] = frozenset()
@@ -161,6 +168,9 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
             require(key in _FILE_KEYS, key, "unknown key", suggest_spelling(key, _FILE_KEYS))
         tables = data.pop("tools", {})
         require(isinstance(tables, dict), "tools", "must be a table", "Start each tool with [tools.NAME].")
+        pair_reads = data.pop(PAIR_READS, {})
+        are_tables = isinstance(pair_reads, dict) and all(isinstance(each, dict) for each in pair_reads.values())
+        require(are_tables, PAIR_READS, "must be a table", f"Start each read with [{PAIR_READS}.NAME].")
         instructions = data.pop("instructions", "")
         fits = isinstance(instructions, str) and len(instructions) <= INSTRUCTIONS_CHARS_MAX
         require(fits, "instructions", f"must be text of at most {INSTRUCTIONS_CHARS_MAX} characters", "Shorten it.")
@@ -190,6 +200,7 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         base=base,
         directory=directory,
         tools=tuple(tools),
+        pair_reads=tuple(_parse_pair_read(data, name, table, source) for name, table in pair_reads.items()),
         off=off,
         calls_off=frozenset(str(tables[name].get("tool", "")) for name in off)
         - {each.get("tool", "") for each in on.values()},
@@ -200,6 +211,13 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         repeat_when_changed=repeats,
         input_schemas=_input_schemas(tables),
     )
+
+
+def _parse_pair_read(head: Mapping[str, Any], name: str, table: Mapping[str, Any], source: str) -> WrappedTool:
+    with locate_errors(source, name, PAIR_READS):
+        is_get = str(table.get("request")).startswith("GET ")
+        require(is_get, "request", "must be a GET", "Put any other read among the tools.")
+        return replace(_parse_tool(head, name, {**table, "mode": "read"}), is_offered=False)
 
 
 def _input_schemas(tables: Mapping[str, Mapping[str, Any]]) -> dict[tuple[str, str | None], str]:
@@ -248,7 +266,7 @@ def with_history(file: WrappedFile, folder: Path | None) -> WrappedFile:
 
 
 @contextmanager
-def locate_errors(source: str, tool: str = "") -> Iterator[None]:
+def locate_errors(source: str, tool: str = "", section: str = "tools") -> Iterator[None]:
     """Report a mistake as a ConfigError at the key that the operator wrote."""
     try:
         yield
@@ -256,7 +274,7 @@ def locate_errors(source: str, tool: str = "") -> Iterator[None]:
         raise ConfigError(source, "a value is nested too deeply", "Simplify it.") from None
     except InvalidDeclaration as error:
         own = re.sub(rf"^(steps|checks)\.{STEP}\b\.?", "", error.key)
-        key = f"tools.{tool}.{own}".rstrip(".") if tool else own
+        key = f"{section}.{tool}.{own}".rstrip(".") if tool else own
         raise ConfigError(f"{source}, {key}", error.problem, error.fix) from None
 
 

@@ -1,4 +1,4 @@
-"""Guesses from an API's description how to undo an operation. A guess is used only if the operator confirms it.
+"""Guesses from an API's description how to undo a creation. A guess is used only if the operator confirms it.
 
 A POST that answers both 200 and 201 may return an existing item, so it gets no guess. A Git branch is deleted by its
 name, unless it has a new commit.
@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from server.wrapping._openapi.document import UnsupportedOperation
-from server.wrapping._openapi.operations import JSON, PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation
 from server.wrapping._openapi.owned_fields import changing_fields, referring_fields
 from server.wrapping._openapi.schemas import fields_of
 from server.wrapping._source import GuessedInverse
@@ -24,17 +24,13 @@ _FORMERLY_OMITTED: Final = re.compile(r"(?i).*(updated|modified|changed|accessed
 def guess_inverse(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
     """`call` has the keys of the tool's table, and `body` is the schema of its request body."""
     try:
-        if operation.method == "POST":
-            return _delete_created(operation, call, body)
-        return _send_saved_fields(operation, call, body) if "current" in call else None
+        return _delete_created(operation, call, body) if operation.method == "POST" else None
     except (UnsupportedOperation, AttributeError, LookupError, TypeError):  # a malformed response only costs the guess
         return None
 
 
 def _response_fields(operation: ApiOperation) -> Mapping[str, Any]:
-    responses = operation.data.get("responses") or {}
-    response = operation.document.resolve(responses.get("201") or responses.get("200"))
-    return fields_of(operation.document, (response.get("content") or {}).get(JSON, response).get("schema"))[0]
+    return fields_of(operation.document, operation.response_schema())[0]
 
 
 def is_shown_by_parent(operation: ApiOperation, body: Any) -> bool:
@@ -47,54 +43,6 @@ def is_shown_by_parent(operation: ApiOperation, body: Any) -> bool:
             item = document.resolve(paths.get(above) or paths.get(f"{above}/"))
             return field in _response_fields(ApiOperation(document, "GET", above, item))
     return False
-
-
-def _shape(operation: ApiOperation, schema: Any) -> tuple[str, ...]:
-    """APIs often take an ID or a name where they return the whole object."""
-    resolved = operation.document.resolve(schema)
-    types = resolved.get("type") or ("object" if resolved.keys() & {"properties", "allOf"} else "")
-    kind = "/".join(sorted(set(types) - {"null"})) if isinstance(types, list) else str(types)
-    items = operation.document.resolve(resolved.get("items")) if kind == "array" else {}
-    return kind, str(items.get("type") or ("object" if items else ""))
-
-
-def _send_saved_fields(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
-    sent = fields_of(operation.document, body)[0]
-    returned = _response_fields(ApiOperation(operation.document, "GET", operation.path, operation.item))
-    lost = [
-        name
-        for name in sent
-        if name not in returned or _shape(operation, sent[name]) != _shape(operation, returned[name])
-    ]
-    if operation.method == "PUT" and lost:
-        return None
-    unknown = f"without(keys(args.body), keys(before)) || within(keys(args.body), {_literal(lost)})"
-    headers = {name: text for name, text in call.get("headers", {}).items() if not name.lower().startswith("if-")}
-    restore = {"request": call["request"], **({"headers": headers} if headers else {})}
-    entries = [
-        {"when": "before == `null`", "refuse": "The object did not exist before."},
-        {"when": f"before != `null` && ({unknown})", "refuse": "The API does not return every field that was written."},
-        {**restore, "json": "${before}" if operation.method == "PATCH" else "${without_nulls(before)}"},
-    ]
-    summary = f"{operation.method} the earlier values, which GET returns"
-    former = {"undo": list(entries)}
-    takes_null = operation.method == "PUT" or "merge-patch" in call.get("headers", {}).get("Content-Type", "")
-    required = [name for name in sent if name not in lost and not _is_nullable(operation, sent[name])]
-    if required and not takes_null:
-        emptied = "without(keys(before), keys(without_nulls(before)))"
-        when = f"within(within({emptied}, keys(without_nulls(args.body))), {_literal(required)})"
-        entries.insert(2, {"when": when, "refuse": "A field was null, and the API does not accept null for it."})
-    return GuessedInverse(summary, {"undo": entries}, lookup="after == args.body", former_keys=former)
-
-
-def _is_nullable(operation: ApiOperation, schema: Any) -> bool:
-    own = operation.document.resolve(schema)
-    variants = [schema, own, *(each for name in ("anyOf", "oneOf") for each in own.get(name) or ())]
-    return any(
-        each.get("nullable") is True or each.get("x-nullable") is True or "null" in str(each.get("type", ""))
-        for each in variants
-        if isinstance(each, dict)
-    )
 
 
 def _delete_created(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
@@ -152,14 +100,14 @@ def _delete_by_field(
 
     fields = _response_fields(read)
     former = with_watch(f"omit(body, {_literal([name for name in fields if _FORMERLY_OMITTED.fullmatch(name)])})")
-    return GuessedInverse(summary, with_watch(lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
+    return GuessedInverse(summary, with_watch(_lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
 
 
 def _needs_more_than_its_path(operation: ApiOperation) -> bool:
     return any(each.get("required") for each in operation.parameters("query", "header", "body"))
 
 
-def lost_by_deletion(read: ApiOperation, body: Any) -> str:
+def _lost_by_deletion(read: ApiOperation, body: Any) -> str:
     """Return the expression that selects the fields which the call wrote, and those that a deletion would lose."""
     document = read.document
     fields = _response_fields(read)

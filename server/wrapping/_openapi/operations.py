@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from functools import lru_cache
 from typing import Any, Final
 
 from server.wrapping._openapi.document import OpenApiDocument, UnsupportedOperation
@@ -14,6 +15,7 @@ FORM: Final = "application/x-www-form-urlencoded"
 MULTIPART: Final = "multipart/form-data"
 PLACEHOLDER: Final = re.compile(r"\{([^{}]+)\}")
 _METHODS: Final = ("get", "head", "post", "put", "patch", "delete")
+_SHAPES_MAX: Final = 8_192
 _STYLES: Final = {"ssv": "spaceDelimited", "pipes": "pipeDelimited", "tsv": "tabDelimited"}
 
 
@@ -78,6 +80,12 @@ class ApiOperation:
         media_type = MULTIPART if has_file or (MULTIPART in types and FORM not in types) else FORM
         return {"required": bool(required), "content": {media_type: {"schema": schema, "encoding": fields}}}
 
+    def response_schema(self) -> Any:
+        """Return the schema of the JSON in its successful response, or None."""
+        responses = self.data.get("responses") or {}
+        response = self.document.resolve(responses.get("201") or responses.get("200"))
+        return (response.get("content") or {}).get(JSON, response).get("schema")
+
     def response_types(self) -> list[str]:
         """Return the media types of its successful responses."""
         if self.document.is_swagger:
@@ -99,6 +107,25 @@ def operations_of(document: OpenApiDocument) -> list[ApiOperation]:
         for method in _METHODS
         if isinstance(item.get(method), dict)
     ]
+
+
+def reads_above(operation: ApiOperation) -> list[ApiOperation]:
+    """Return the GET on the operation's path and those on the paths above it, the nearest first."""
+    document = operation.document
+    own = _shape(operation.path)
+    paths = document.resolve(document.data.get("paths"))
+    above = [path for path in paths if path.startswith("/") and own.startswith(_shape(path))]
+    items = {path: document.resolve(paths[path]) for path in sorted(above, key=lambda path: -len(_shape(path)))}
+    return [
+        ApiOperation(document, "GET", path.partition("#")[0], item)
+        for path, item in items.items()
+        if isinstance(item.get("get"), dict)
+    ]
+
+
+@lru_cache(maxsize=_SHAPES_MAX)
+def _shape(path: str) -> str:
+    return PLACEHOLDER.sub("{}", path.partition("#")[0]).rstrip("/") + "/"
 
 
 def _upgrade_swagger_parameter(parameter: dict[str, Any]) -> dict[str, Any]:

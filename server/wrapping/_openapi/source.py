@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 from urllib.parse import urljoin
@@ -20,9 +21,10 @@ from server.wrapping._openapi.document import (
     load_description,
     origin_of,
 )
-from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation, operations_of
+from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation, operations_of, reads_above
 from server.wrapping._openapi.tools import tool_for_operation
 from server.wrapping._source import SourceTool, ToolSource, http_source, required_variable
+from server.wrapping._suggestions import credential_risk
 
 UNCHOSEN_MAX: Final = 100
 """A description with more operations needs a choice among them, because models handle only so many tools."""
@@ -99,17 +101,50 @@ def _build_source(document: OpenApiDocument, options: ApiOptions) -> ToolSource:
         tools = [tool for tool in tools if tool.name in chosen]
         groups = {group for name in chosen for group in operations[name].groups}
         skipped = {name: note for name, note in skipped.items() if groups.intersection(operations[name].groups)}
+    reads = _reads_for_pairs([operations[tool.name] for tool in tools], url, credentials)
+    tools = [replace(tool, reader=_risky_reader(operations[tool.name], reads)) for tool in tools]
+    reads = [read for read in reads if not credential_risk(read.name, read.description, read.line)]
     notes = list(skipped.values())
     notes += [f"{name} is not in this description." for name in options.known_tools if name not in operations]
     notes.append(f"Requests go to {url}.")
     if options.known_url and not options.has_credentials:  # keep the login that the file has
-        return ToolSource(system={}, settings={"url": url} if options.url else {}, tools=tools, notes=notes)
+        settings = {"url": url} if options.url else {}
+        return ToolSource(system={}, settings=settings, tools=tools, reads=reads, notes=notes)
     if schemes and not options.has_credentials:
         ways = " or ".join(dict.fromkeys(filter(None, map(_cli_option_for_auth_scheme, schemes))))
         advice = f"Run this again with {ways}." if ways else "Remit can send credentials only in headers."
         notes.append(f"The API describes a login, but none was given. {advice}")
     source = _source_and_headers(url, options)[0]
-    return replace(source, system={**source.system, "rejected": _REJECTED}, tools=tools, notes=notes)
+    return replace(source, system={**source.system, "rejected": _REJECTED}, tools=tools, reads=reads, notes=notes)
+
+
+def _reads_for_pairs(
+    operations: Sequence[ApiOperation], url: str, credentials: Collection[tuple[str, str]]
+) -> list[SourceTool]:
+    """Return the GET operations on and above the paths of the writes, except those that look like a change."""
+    writes = [each for each in operations if each.method not in ("GET", "HEAD")]
+    found = {read.name: read for write in writes for read in reads_above(write)}
+    reads = []
+    for read in found.values():
+        with suppress(UnsupportedOperation, *_MALFORMED):  # that only costs the pair
+            _check_server(read, url)
+            if _returns_json(read) and (tool := tool_for_operation(read, credentials)).read_only:
+                reads.append(tool)
+    return reads
+
+
+def _returns_json(read: ApiOperation) -> bool:
+    statuses = [str(status) for status in read.data.get("responses") or ()]
+    if statuses and {"200", "2XX", "default"}.isdisjoint(statuses):
+        return False
+    types = read.response_types()
+    return not types or any("json" in each or each == "*/*" for each in types)
+
+
+def _risky_reader(write: ApiOperation, reads: Sequence[SourceTool]) -> str:
+    """Return the name of the GET on a write's path, if Remit does not use it unasked."""
+    own = [read for read in reads if read.line == f"GET {write.path}" and write.method in ("PUT", "PATCH", "DELETE")]
+    return next((read.name for read in own if credential_risk(read.name, read.description, read.line)), "")
 
 
 def _selected_operations(document: OpenApiDocument, options: ApiOptions) -> dict[str, ApiOperation]:

@@ -8,22 +8,22 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from execution.api._secrets.names import is_credential_header
 from execution.api._titles import default_title
 from server.intents.declared._bodies import OPTIONAL_JSON
+from server.wrapping._openapi.conditions import precondition_keys
 from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.examples import body_doubt
-from server.wrapping._openapi.generated import generated_keys
+from server.wrapping._openapi.files import file_keys
 from server.wrapping._openapi.inverses import guess_inverse, is_shown_by_parent
 from server.wrapping._openapi.operations import FORM, JSON, MULTIPART, PLACEHOLDER, ApiOperation
-from server.wrapping._openapi.previews import preview_keys
-from server.wrapping._openapi.schemas import fields_of, is_read_only, json_schema
+from server.wrapping._openapi.schemas import fields_of, json_schema
 from server.wrapping._openapi.slashes import reserved_beginnings
 from server.wrapping._source import SourceTool, literal_template
-from server.wrapping._suggestions import credential_risk, suggests_change
+from server.wrapping._suggestions import suggests_change
 
 DESCRIPTION_CHARS_MAX: Final = 1_000
 _SEPARATORS: Final = {"spaceDelimited": " ", "pipeDelimited": "|", "tabDelimited": "\t"}
@@ -36,7 +36,6 @@ _PATH_LIKE: Final = re.compile(r"path|file|ref|branch|tag", re.IGNORECASE)
 _VERBS: Final = "add|cancel|create|delete|disable|enable|logout|remove|reset|revoke|send|set|share|uninstall|update"
 _FINGERPRINTED_CHANGES: Final = re.compile(rf"^({_VERBS})_|^(?!(.*_)?(get|list|read)_).*_({_VERBS})$")
 """The GET operations whose title is part of the fingerprints in existing files."""
-_NOT_SENT: Final = "(not sent: the API keeps or resets it)"
 _PATCH_FORMATS: Final = {
     "application/merge-patch+json": ("merge patch, replaces whole lists", "A list replaces the whole existing list."),
     "application/strategic-merge-patch+json": ("strategic merge patch", "Some lists are merged by their keys."),
@@ -67,7 +66,7 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
     title = f"{summary}: {builder.path}{builder.body_name()}"
     if is_write:
         builder.call["title"] = title
-        builder.add_current_value()
+        builder.fingerprint_former_read()
         if operation.response_types() == ["text/html"]:  # otherwise HTML is taken for a proxy's page
             builder.call["success"] = [200, 201, 202, 204]
     if not is_read:
@@ -81,8 +80,10 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         builder.refinements["title"] = f"{summary} ({label or re.sub('[${}]', '', kind)}){title[len(summary) :]}"
     call = builder.call | builder.refinements
     body = builder.properties.get("body")
-    if not is_get and "current" not in call:
-        builder.refinements |= preview_keys(operation, call, body)
+    if not is_get:
+        builder.refinements |= file_keys(operation, call, body)
+    if not is_get and (preconditions := precondition_keys(operation, builder.properties, builder.required)):
+        builder.refinements["preconditions"] = preconditions
     if is_shown_by_parent(operation, body):
         builder.refinements["shown_by_parent"] = True
     return SourceTool(
@@ -93,19 +94,9 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         read_only=is_read,
         inverse=guess_inverse(operation, call, body),
         line=operation.line,
-        reader=_reader(operation, builder.call | builder.refinements),
         body_doubt=builder.body_doubt,
         refinements=builder.refinements | _without_advice_to_encode(schema, builder.path_arguments),
     )
-
-
-def _reader(operation: ApiOperation, keys: Mapping[str, Any]) -> str:
-    """Return the name of the GET with which a pair would replace the generated read."""
-    clears_list = operation.method == "DELETE" and not operation.path.rstrip("/").endswith("}")
-    if clears_list or not generated_keys(keys):
-        return ""
-    read = ApiOperation(operation.document, "GET", operation.path, operation.item)
-    return "" if credential_risk(read.name, "", read.line) else read.name
 
 
 def _without_advice_to_encode(schema: dict[str, Any], in_path: Collection[str]) -> dict[str, Any]:
@@ -157,8 +148,8 @@ class _ToolBuilder:
         required = fields_of(self._document, self.properties["body"])[1] if "body" in self.required else []
         return next((f' "${{args.body.{name}}}"' for name in ("title", "name") if name in required), "")
 
-    def add_current_value(self) -> None:
-        """Let the approver compare an update with what GET returns for the same path."""
+    def fingerprint_former_read(self) -> None:
+        """Existing files have this `current` in an update's fingerprint. A new table gets a pair instead."""
         operation = self._operation
         is_update = operation.method in ("PUT", "PATCH") and "json" in self.call and "query" not in self.call
         if not is_update or not isinstance(operation.item.get("get"), dict):
@@ -172,11 +163,7 @@ class _ToolBuilder:
         if len(sent & known) * 2 >= len(sent) > 0:  # otherwise the two describe different things
             self.call["current"] = {"request": f"GET {self.path}", "proposed": "args.body"}
             self.call["current"] |= {"partial": True} if operation.method == "PATCH" else {}
-            self.refinements["current"] = self.call["current"] | {"request": f"GET {self._sent_path}"}
-            if operation.method == "PUT":
-                fields = fields_of(self._document, self.properties["body"])[0]
-                names = [name for name in sent if name in known and not is_read_only(self._document, fields[name])]
-                self.refinements["current"] |= _comparison_of_fields(names) if names else {}
+            self.refinements["current"] = None
 
     def _path_template(self, placeholders: Mapping[str, str]) -> str:
         pieces = enumerate(PLACEHOLDER.split(self._operation.path))
@@ -328,13 +315,6 @@ class _ToolBuilder:
         if "${" in name or (table == "headers" and not re.fullmatch(r"[\w.-]+", name, re.ASCII)):
             raise UnsupportedOperation(f'"{name[:64]}" is not a valid parameter name')
         self.call.setdefault(table, {})[name] = template
-
-
-def _comparison_of_fields(names: Sequence[str]) -> dict[str, str]:
-    """Compare only what a PUT can set, because GET also returns counters and times that change by themselves."""
-    current = ", ".join(f"{_identifier(name)}: {_identifier(name)}" for name in names)
-    unsent = ", ".join(f"{_identifier(name)}: '{_NOT_SENT}'" for name in names)
-    return {"value": f"body.{{{current}}}", "proposed": f"merge({{{unsent}}}, not_null(args.body, `{{}}`))"}
 
 
 def _is_reserved_header(name: str) -> bool:

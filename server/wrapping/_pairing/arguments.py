@@ -38,6 +38,10 @@ class Argument:
         return ".".join(["args", *names])
 
     @property
+    def description(self) -> str:
+        return str(self.schema.get("description") or "")
+
+    @property
     def kind(self) -> str:
         """Its JSON type, or an empty string if it can have several."""
         stated = self.schema.get("type", "")
@@ -60,13 +64,20 @@ class Argument:
     @property
     def is_option(self) -> bool:
         """Whether it says how to make the call, and is not stored in the object."""
-        is_commit_message = self.words == ("message",) and "commit" in str(self.schema.get("description")).lower()
+        is_commit_message = self.words == ("message",) and "commit" in self.description.lower()
         return is_commit_message or bool(_OPTION.fullmatch(" ".join(self.words)))
 
     def template_for(self, other: Argument) -> str:
         """Return the template that passes this argument as the other one."""
         function = {("number", "string"): "to_string", ("string", "number"): "to_number"}.get((self.kind, other.kind))
         return f"${{{function}({self.expression})}}" if function else f"${{{self.expression}}}"
+
+    def is_one_of(self, values: list[str]) -> str:
+        """Return the condition that a call has one of these values, also by default."""
+        tests = [f"{self.expression} == '{value}'" for value in values]
+        if self.schema.get("default") in values:
+            tests.append(f"{self.expression} == `null`")
+        return tests[0] if len(tests) == 1 else f"({' || '.join(tests) or '`false`'})"
 
 
 def arguments_of(table: Table, inside: str = "") -> list[Argument]:

@@ -1,4 +1,4 @@
-"""Pairs an MCP tool with the read of the same noun, or else with the read of an object whose ID it takes.
+"""Pairs an MCP tool with the read of its object, with a list that has it, or with the read of the object around it.
 
 A wrong `update` or `delete` would mislead the approver, so any doubt gives `parent`, which only names an object.
 """
@@ -6,16 +6,22 @@ A wrong `update` or `delete` would mislead the approver, so any doubt gives `par
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import dataclass, replace
+from enum import IntEnum
+from typing import Final
 
 from server.wrapping._pairing.arguments import Argument
+from server.wrapping._pairing.by_list import find_keys, is_list, is_plural, match_list, member_key, widest_values
+from server.wrapping._pairing.matches import WHOLE_OBJECT, Match, identifies, match_read, object_nouns
 from server.wrapping._pairing.pair import Action, Pair
+from server.wrapping._pairing.parts import acts_on, changes_part, mentions
+from server.wrapping._pairing.preconditions import expected_field, likely_expression
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import (
     ADDS,
     DELETES,
     GETS,
+    INSERTS,
     KEYS,
     MOVES,
     NUMBERS,
@@ -24,50 +30,40 @@ from server.wrapping._pairing.words import (
     Words,
     noun_text,
     phrase_of,
-    singular,
     singulars,
     word_set,
 )
 
-_WHOLE_OBJECT: Final = word_set("content contents data detail details info information metadata properties text value")
-"""`get_file_contents` reads a file."""
-_SHAPES_RESPONSE: Final = word_set("cursor expand fields format limit offset page properties revision sha version")
-_CONTENT: Final = word_set("body content description email name slug state status summary text title url value")
-"""A read may find its object by one of these, while a write that also takes an ID sets it."""
 _DELETION_OPTIONS: Final = word_set("confirm confirmation etag force message reason revision sha version")
-_SCOPES: Final = word_set("branch database environment namespace")
+_SCOPES: Final = word_set("branch database environment namespace workspace")
+_LOCATES_PART: Final = word_set("after before find old search")
+"""An argument that starts with one of these says where in the object the new content goes."""
+
+
+class _Effect(IntEnum):
+    """What a write does to the object of a read. A higher one tells the approver more."""
+
+    CONCERNS = 1
+    CHANGES_PART = 2
+    SETS_FIELDS = 3
+    DELETES = 4
+
+
+_ACTIONS: Final[dict[_Effect, Action]] = {
+    _Effect.CONCERNS: "parent",
+    _Effect.CHANGES_PART: "update",
+    _Effect.SETS_FIELDS: "update",
+    _Effect.DELETES: "delete",
+}
 
 
 @dataclass(frozen=True)
-class _Match:
-    """A read that can be made with a write's arguments. `sources` has the write's argument for each of the read's."""
+class _Candidate:
+    """If the read is a list, `member` is the write's argument that names the object in it."""
 
-    write: Signature
-    read: Signature
-    sources: list[tuple[Argument, Argument]]
-
-    @property
-    def used(self) -> list[Argument]:
-        return [source for _, source in self.sources]
-
-    @property
-    def unused(self) -> list[Argument]:
-        return [each for each in self.write.arguments if each not in self.used and not each.is_option]
-
-    @property
-    def nouns(self) -> Words:
-        return _object_nouns(self.read.phrase.nouns)
-
-    @property
-    def is_about_object(self) -> bool:
-        """Whether the read is like `get_file_info`, which may leave out the content."""
-        return not {"info", "metadata"}.isdisjoint(self.read.phrase.nouns)
-
-    @property
-    def key(self) -> Argument | None:
-        """The write's argument that identifies the object of the read."""
-        keys = [each for each in self.used if _identifies(each, self.nouns)]
-        return max(keys, key=lambda each: (each.is_required, each.words[-1] in OPAQUE_KEYS), default=None)
+    match: Match
+    effect: _Effect
+    member: Argument | None = None
 
 
 def is_getter(read: Signature) -> bool:
@@ -76,119 +72,147 @@ def is_getter(read: Signature) -> bool:
     return phrase.verb in GETS or (not phrase.verb and phrase.nouns[-1:] in (("info",), ("details",)))
 
 
-def pair_by_name(write: Signature, reads: list[Signature]) -> Pair | None:
-    """Return the best pair, if any read fits."""
+def pairs_by_name(write: Signature, reads: list[Signature], tools: list[Signature]) -> list[Pair]:
+    """Return the pairs with the read that fits best. `tools` are all the tools of the server, in any mode."""
     if is_getter(write) or write.phrase.verb in ("list", "search"):
-        return None
-    matches = (_match(write, read) for read in reads if is_getter(read) and read.system == write.system)
-    found = [(match, action) for match in matches if match and (action := _action(match))]
-    return _pair(*max(found, key=lambda each: _rank(*each))) if found else None
+        return []
+    reads = [read for read in reads if read.system == write.system]
+    matches = [match for read in filter(is_getter, reads) if (match := match_read(write, read))]
+    candidates = [_Candidate(match, effect) for match in matches if (effect := _effect(match, tools))]
+    candidates += [found for read in filter(is_list, reads) if (found := _in_list(write, read))]
+    if not candidates:
+        return []
+    best = max(candidates, key=_rank)
+    pair = _pair(best, tools)
+    if best.effect is _Effect.DELETES and (content := _content_read(best.match, matches)):
+        return [replace(pair, read=content.read.name, arguments=content.read_arguments())]
+    if best.effect is _Effect.SETS_FIELDS:
+        return list(_by_mode(pair, best.match))
+    return [pair]
 
 
-def _object_nouns(nouns: Words) -> Words:
-    return singulars(nouns[:-1] if len(nouns) > 1 and nouns[-1] in _WHOLE_OBJECT else nouns)
-
-
-def _identifies(argument: Argument, nouns: Words) -> bool:
-    """Whether it is named like `id`, `issue_number` or `issue` for an issue."""
-    words = argument.words
-    qualifier = words[:-1] if words[-1] in KEYS else words
-    return argument.is_scalar and (not qualifier or nouns[-len(qualifier) :] == qualifier)
-
-
-def _match(write: Signature, read: Signature) -> _Match | None:
-    nouns = _object_nouns(read.phrase.nouns)
-    sources = []
-    for wanted in read.arguments:
-        if _constant(wanted) or (not wanted.is_required and _shapes_response(wanted)):
-            continue
-        if source := _source_of(wanted, write, nouns):
-            sources.append((wanted, source))
-        elif wanted.is_required:
-            return None
-    keys = [source for _, source in sources if _identifies(source, nouns) and source.words[-1] in OPAQUE_KEYS]
-    if read.selector and any(key.words[-1] in ("guid", "uid", "uuid") for key in keys):
-        # Such an ID needs no scope, so the other arguments filter the tool's lists.
-        sources = [(wanted, source) for wanted, source in sources if wanted.is_required or source in keys]
-    elif keys:
-        sources = [(wanted, source) for wanted, source in sources if not _is_second_key(wanted, nouns)]
-    return _Match(write, read, sources)
-
-
-def _is_second_key(wanted: Argument, nouns: Words) -> bool:
-    return not wanted.is_required and wanted.words[-1] in _CONTENT and set(wanted.words[:-1]) <= set(nouns)
-
-
-def _shapes_response(argument: Argument) -> bool:
-    return argument.words[-1] in _SHAPES_RESPONSE or argument.kind == "boolean" or not argument.is_scalar
-
-
-def _constant(wanted: Argument) -> str:
-    """Return the value that a read gets whatever the write is."""
-    if wanted.words[-1] == "format":
-        return next((each for each in wanted.choices if each.lower() == "json"), "")
-    return wanted.choices[0] if wanted.is_required and len(wanted.choices) == 1 else ""
-
-
-def _source_of(wanted: Argument, write: Signature, nouns: Words) -> Argument | None:
-    """In `edit_comment(issue_id, id)`, the `id` of an issue is `issue_id`, so that spelling comes first."""
-    offered = {"".join(each.words): each for each in write.arguments if each.is_scalar == wanted.is_scalar}
-    spellings = [wanted.words, *([("branch",)] if wanted.words == ("ref",) else [])]
-    last = wanted.words[-1]
-    if last in KEYS and _identifies(wanted, nouns):
-        endings = [last, *sorted(NUMBERS)] if last in NUMBERS else [last]
-        qualified = [(*nouns[start:], ending) for start in range(len(nouns)) for ending in endings]
-        spellings = [("old", last), *qualified, *spellings, *((ending,) for ending in endings)]
-    return next((offered[name] for name in map("".join, spellings) if name in offered), None)
-
-
-def _action(match: _Match) -> Action | None:
+def _effect(match: Match, tools: list[Signature]) -> _Effect | None:
     verb = match.write.phrase.verb
-    sets = verb in UPDATES or (verb in MOVES and all(each.is_scalar for each in match.unused))
-    if any(each.words in (("after",), ("before",)) for each in match.unused):  # it inserts at that position
-        sets = False
-    if match.is_about_object and any(each.words == ("content",) for each in match.unused):
-        sets = False
+    hides_content = _is_about_object(match) and any(each.words == ("content",) for each in match.unused)
+    sets = _sets_values(match) and not hides_content
     if _is_same_object(match):
         if verb in DELETES and _deletes_all_of_it(match):
-            return "delete"
+            return _Effect.DELETES
         if sets and match.unused:
-            return "update"
-    if not _names_related_object(match):
-        return None
-    if sets and _sets_one_field(match):
-        return "update"
+            return _Effect.CHANGES_PART if _writes_within(match) else _Effect.SETS_FIELDS
+    is_related = _names_related_object(match)
+    if is_related and sets and _sets_one_field(match):
+        return _Effect.SETS_FIELDS
+    if not (hides_content or _may_be_elsewhere(match)) and changes_part(match, tools):
+        return _Effect.CHANGES_PART
     # A name or a path already tells the approver which object it is.
-    return "parent" if match.key and match.key.words[-1] in OPAQUE_KEYS else None
+    return _Effect.CONCERNS if is_related and match.has_opaque_key else None
 
 
-def _is_plural(signature: Signature) -> bool:
-    return any(singular(word) != word and word not in _WHOLE_OBJECT for word in signature.phrase.subject[-1:])
+def _in_list(write: Signature, read: Signature) -> _Candidate | None:
+    nouns = singulars(read.phrase.nouns)
+    own = singulars(write.phrase.nouns)
+    # `delete_project`, described as "Delete a cloud project", fits `list_cloud_projects`, but not a list of other ones.
+    is_same_kind = bool(nouns) and nouns[-1] in own and set(nouns) <= {*own, *write.described, *_argument_words(write)}
+    key = member_key(write, nouns)
+    if not is_same_kind or key is None or (match := match_list(write, read, key)) is None:
+        return None
+    if any(each.is_required and " ".join(each.words) in _SCOPES for each in match.unused):
+        return None
+    # An ID of a parent that the list does not take means that it lists other objects.
+    others = [each for each in match.unused if each is not key]
+    if any(each.is_required and each.words[-1] in OPAQUE_KEYS for each in others):
+        return None
+    if acts_on(write, nouns):
+        return _Candidate(match, _Effect.CHANGES_PART, key)
+    if not set(own) <= {*nouns, *_argument_words(write)} or own[-1] != nouns[-1]:
+        return None
+    if write.phrase.verb in DELETES and _are_deletion_options(others):
+        return _Candidate(match, _Effect.DELETES, key)
+    if _sets_values(match) and others:
+        return _Candidate(match, _Effect.CHANGES_PART if _writes_within(match) else _Effect.SETS_FIELDS, key)
+    return None
 
 
-def _is_same_object(match: _Match) -> bool:
-    if set(_object_nouns(match.write.phrase.nouns)) != set(match.nouns):
+def _argument_words(write: Signature) -> set[str]:
+    return {word for each in write.arguments if each.is_required for word in each.words}
+
+
+def _sets_values(match: Match) -> bool:
+    verb = match.write.phrase.verb
+    return verb in UPDATES or (verb in MOVES and all(each.is_scalar for each in match.unused))
+
+
+def _writes_within(match: Match) -> bool:
+    """Whether the call says where its content goes, or the read returns more than it writes, as for a range."""
+    if any(each.words[0] in _LOCATES_PART and (each.is_required or len(each.words) == 1) for each in match.unused):
+        return True
+    return _reads_more(match)
+
+
+def _reads_more(match: Match) -> bool:
+    """Whether the read is not given the optional argument that would narrow it to its noun."""
+    passed = [wanted for wanted, _ in match.sources]
+    return any(each.words == match.nouns[-1:] and each not in passed for each in match.read.arguments)
+
+
+def _is_about_object(match: Match) -> bool:
+    """Whether the read is like `get_file_info`, which may leave out the content."""
+    return not {"info", "metadata"}.isdisjoint(match.read.phrase.nouns)
+
+
+def _is_description(match: Match) -> bool:
+    return _is_about_object(match) or match.read.phrase.verb == "describe"
+
+
+def _content_read(described: Match, matches: list[Match]) -> Match | None:
+    """`describe_sheet` does not show what a deletion loses, but `read_range` with the same arguments does."""
+    if not _is_description(described):
+        return None
+    for match in matches:
+        has_same_address = match.used == described.used and match.read.phrase.verb == "read"
+        if has_same_address and (is_plural(match.read) or _reads_more(match) or "data" in match.read.phrase.nouns):
+            return match
+    return None
+
+
+def _is_same_object(match: Match) -> bool:
+    if set(object_nouns(match.write.phrase.nouns)) != set(match.nouns):
         return False
-    if _is_plural(match.write) != _is_plural(match.read) and not match.key:
+    if is_plural(match.write) != is_plural(match.read) and not match.key:
         return False
-    for each in match.unused:
-        is_other_key = _identifies(each, match.nouns) and each.words[-1] in OPAQUE_KEYS and not match.key
-        selects = each.words[-1] in ("filter", "ids", "query", "where") and not match.key
-        if is_other_key or selects or (each.is_required and " ".join(each.words) in _SCOPES):
-            return False
+    if _may_be_elsewhere(match):
+        return False
     return bool(match.used) or not any(each.is_required and each.words[-1] in KEYS for each in match.unused)
 
 
-def _deletes_all_of_it(match: _Match) -> bool:
+def _may_be_elsewhere(match: Match) -> bool:
+    """Whether an argument that the read does not take can choose another object."""
+    for each in match.unused:
+        is_other_key = identifies(each, match.nouns) and each.words[-1] in OPAQUE_KEYS and not match.key
+        selects = each.words[-1] in ("filter", "ids", "where") and not match.key
+        selects = selects or (each.words[-1] == "query" and not match.key and is_plural(match.read))
+        if is_other_key or selects or (each.is_required and " ".join(each.words) in _SCOPES):
+            return True
+    return False
+
+
+def _deletes_all_of_it(match: Match) -> bool:
     """Another argument may select a part. With a selector, the optional ones belong to the tool's other actions."""
-    parts = _WHOLE_OBJECT.intersection(match.write.phrase.nouns).difference(match.read.phrase.nouns)
+    parts = WHOLE_OBJECT.intersection(match.write.phrase.nouns).difference(match.read.phrase.nouns)
     others = [each for each in match.unused if each.is_required or not match.write.selector]
-    are_options = all(each.kind == "boolean" or each.words[-1] in _DELETION_OPTIONS for each in others)
     is_addressed = bool(match.key) or any(each.is_required for each in match.used)
-    return is_addressed and are_options and not parts
+    return is_addressed and _are_deletion_options(others) and not parts
 
 
-def _names_related_object(match: _Match) -> bool:
+def _are_deletion_options(arguments: list[Argument]) -> bool:
+    """The page warns about an option that a call sets."""
+    return all(
+        not each.is_required or each.kind == "boolean" or each.words[-1] in _DELETION_OPTIONS for each in arguments
+    )
+
+
+def _names_related_object(match: Match) -> bool:
     key = match.key
     phrase = match.write.phrase
     own = singulars(phrase.nouns)
@@ -203,60 +227,89 @@ def _names_related_object(match: _Match) -> bool:
     return not (is_ambiguous and phrase.verb in UPDATES | DELETES) or _sets_one_field(match)
 
 
-def _sets_one_field(match: _Match) -> bool:
+def _sets_one_field(match: Match) -> bool:
     """Whether it is like `set_issue_status(issue_id, status)`."""
     field = set(singulars(match.write.phrase.nouns)) - set(match.nouns)
     return [set(singulars(each.words)) - {"new"} for each in match.unused] == [field]
 
 
-def _rank(match: _Match, action: Action) -> tuple[int, ...]:
+def _rank(candidate: _Candidate) -> tuple[int, ...]:
+    match = candidate.match
     own = singulars(match.write.phrase.nouns)
+    is_part = candidate.effect is _Effect.CHANGES_PART
     return (
-        action != "parent",
+        min(candidate.effect, _Effect.SETS_FIELDS),
+        candidate.member is None,
         sum(each.is_required for each in match.used),
+        mentions(match) if is_part else 0,
         len(set(match.nouns).intersection(own)),
-        bool(match.key and match.key.words[-1] in OPAQUE_KEYS),
+        match.has_opaque_key,
         -len(set(match.read.phrase.nouns) ^ set(match.write.phrase.nouns)),
-        not match.is_about_object,
+        not _is_description(match),
+        len(match.read_arguments()),  # such as the one that asks for JSON
     )
 
 
-def _pair(match: _Match, action: Action) -> Pair:
-    subject = match.read.phrase.subject
-    is_list = _is_plural(match.read) and not match.key
-    modes = [] if action == "parent" else list(filter(_replacing_condition, match.unused))
-    options = [match.write.selector, *modes, *(each for each in match.write.arguments if each.is_option)]
+def _pair(candidate: _Candidate, tools: list[Signature]) -> Pair:
+    match = candidate.match
+    member = candidate.member
+    conditions = list(match.required_conditions())
+    if member and not member.is_required:
+        conditions.append(f"{member.expression} != `null`")
+    if candidate.effect is not _Effect.CONCERNS:
+        conditions += _object_conditions(match, tools)
+    options = [match.write.selector, *(each for each in match.write.arguments if each.is_option)]
     return Pair(
         read=match.read.name,
-        action=action,
-        noun=noun_text(subject if is_list else _object_nouns(subject)),
-        arguments=_read_arguments(match),
-        conditions=[*_required_conditions(match), *map(_replacing_condition, modes)],
+        action=_ACTIONS[candidate.effect],
+        part=candidate.effect is _Effect.CHANGES_PART,
+        noun=noun_text(_noun(candidate)),
+        arguments=match.read_arguments(widest_values(match.read.arguments) if member else None),
+        find=find_keys(member) if member else {},
+        conditions=conditions,
         ignore=[".".join(each.path) for each in options if each],
+        condition=_preconditions(match) if candidate.effect is not _Effect.CONCERNS else {},
     )
 
 
-def _read_arguments(match: _Match) -> dict[str, Any]:
-    read = match.read
-    values = [(read.selector, read.selected)] if read.selector else []
-    values += [(wanted, source.template_for(wanted)) for wanted, source in match.sources]
-    values += [(wanted, value) for wanted in read.arguments if (value := _constant(wanted))]
-    arguments: dict[str, Any] = {}
-    for wanted, value in values:
-        owner = arguments.setdefault(wanted.path[0], {}) if len(wanted.path) > 1 else arguments
-        owner[wanted.path[-1]] = value
-    return arguments
+def _noun(candidate: _Candidate) -> Words:
+    match = candidate.match
+    subject = match.read.phrase.subject
+    if match.key or candidate.member:
+        return object_nouns(subject)
+    if _reads_more(match) and match.used:  # `read_range(path, sheet)` without a range reads a sheet
+        words = match.used[-1].words
+        return tuple(word for word in words if word not in KEYS) or object_nouns(subject)
+    return subject if is_plural(match.read) else object_nouns(subject)
 
 
-def _required_conditions(match: _Match) -> Iterator[str]:
-    """A call without the object's ID creates one, or names it in another way."""
-    write = match.write
-    if write.selector:
-        yield _is_one_of(write.selector, [write.selected])
-    for wanted, source in match.sources:
-        is_key = source is match.key and source.words[-1] in OPAQUE_KEYS
-        if not source.is_required and (wanted.is_required or is_key):
-            yield f"{source.expression} != `null`"
+def _object_conditions(match: Match, tools: list[Signature]) -> Iterator[str]:
+    """Leave out the calls that go to a scope which the read cannot be given, and those that only create."""
+    # A deletion stores nothing, so what it takes is a scope and not a field.
+    of_deletions = {each.words for tool in tools if tool.phrase.verb in DELETES for each in tool.arguments}
+    is_global = match.key is not None and match.key.words[-1] in ("guid", "uid", "uuid")
+    for each in match.unused:
+        if " ".join(each.words) in _SCOPES and each.words in of_deletions and not is_global:
+            yield f"!{each.expression}"
+        elif each.words == ("overwrite",) and match.folder and not each.schema.get("default"):
+            yield each.expression
+
+
+def _preconditions(match: Match) -> dict[str, str]:
+    optional = [each for each in match.unused if not each.is_required]
+    subjects = {".".join(each.path): expected_field(each.path[-1], each.description) for each in optional}
+    return {name: likely_expression(subject) for name, subject in subjects.items() if subject}
+
+
+def _by_mode(pair: Pair, match: Match) -> Iterator[Pair]:
+    """An argument can make a call add to a value instead of replacing it. The second pair is for those calls."""
+    modes = list(filter(_replacing_condition, match.unused))
+    switches = [each for each in match.unused if each.words == ("overwrite",) and match.folder]
+    names = [".".join(each.path) for each in (*modes, *switches)]
+    yield replace(pair, conditions=[*pair.conditions, *map(_replacing_condition, modes)], ignore=[*pair.ignore, *names])
+    dry_runs = [each for each in modes if each.words[0] == "dry"]
+    if len(modes) > len(dry_runs):
+        yield replace(pair, conditions=[*pair.conditions, *map(_replacing_condition, dry_runs)], part=True)
 
 
 def _replacing_condition(argument: Argument) -> str:
@@ -264,13 +317,6 @@ def _replacing_condition(argument: Argument) -> str:
     if argument.kind == "boolean" and argument.words[0] in ("append", "prepend", "dry"):
         return f"{argument.expression} == `false`" if argument.schema.get("default") else f"!{argument.expression}"
     verbs = {value: phrase_of(value).verb for value in argument.choices}
-    if {"add", "append", "insert", "prepend"}.isdisjoint(verbs.values()):
+    if (INSERTS | {"add"}).isdisjoint(verbs.values()):
         return ""
-    return _is_one_of(argument, [value for value, verb in verbs.items() if verb in UPDATES])
-
-
-def _is_one_of(argument: Argument, values: list[str]) -> str:
-    tests = [f"{argument.expression} == '{value}'" for value in values]
-    if argument.schema.get("default") in values:
-        tests.append(f"{argument.expression} == `null`")
-    return tests[0] if len(tests) == 1 else f"({' || '.join(tests) or '`false`'})"
+    return argument.is_one_of([value for value, verb in verbs.items() if verb in UPDATES])

@@ -1,24 +1,34 @@
-"""Pairs an HTTP request with the GET on its own path, or else with the GET of the nearest object above it."""
+"""Pairs an HTTP request with the GET on its own path, with the list above it, or with the nearest object above it."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Any, Final
 
 from server.intents.declared.expressions import split_template, template_references
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
-from server.wrapping._pairing.pair import Action, Pair
+from server.wrapping._pairing.by_list import find_keys, widest_values
+from server.wrapping._pairing.pair import Pair
 from server.wrapping._pairing.words import (
     ADDS,
+    GETS,
+    KEYS,
+    LEAVES_OBJECT,
     OPAQUE_KEYS,
     UPDATES,
     noun_text,
     phrase_of,
     singular,
     singulars,
+    word_set,
     words_of,
 )
+
+NOT_OFFERED: Final = "not_offered"
+"""Marks the table of a read that only pairs may use."""
+_PREPOSITIONS: Final = word_set("for from in of on to with")
 
 
 @dataclass(frozen=True)
@@ -35,6 +45,14 @@ class Route:
     @property
     def names_item(self) -> bool:
         return "{}" in self.segments[-1]
+
+    @property
+    def is_collection(self) -> bool:
+        return not self.names_item and singular(self.segments[-1]) != self.segments[-1]
+
+    @property
+    def summary(self) -> str:
+        return str(self.table.get("description", "")).partition("\n")[0]
 
     @property
     def verbs(self) -> set[str]:
@@ -66,40 +84,112 @@ def routes_of(tables: Mapping[str, Table]) -> Iterator[Route]:
 
 
 def pair_by_path(write: Route, reads: list[Route]) -> Pair | None:
-    """Return the pair with the longest path that fits."""
+    """Return the pair with the longest path that shows what is written, or else with the longest that fits."""
     if write.method in ("GET", "HEAD"):
         return None
     above = [read for read in reads if read.method == "GET" and write.segments[: len(read.segments)] == read.segments]
-    for read in sorted(above, key=lambda read: (_shows_as_field(write, read), len(read.segments)), reverse=True):
-        action = _action(write, read)
-        arguments = _read_arguments(write, read)
-        if action and arguments is not None and read.table.get("system") == write.table.get("system"):
-            options = [".".join(each.path) for each in arguments_of(write.table, "body") if each.is_option]
-            return Pair(read=read.name, action=action, noun=read.noun, arguments=arguments, ignore=options)
+    above.sort(key=lambda read: (_shows_as_field(write, read), len(read.segments)), reverse=True)
+    pairs = [pair for read in above if (pair := _pair(write, read))]
+    return next((pair for pair in pairs if pair.action != "parent" or pair.condition), next(iter(pairs), None))
+
+
+def _pair(write: Route, read: Route) -> Pair | None:
+    arguments = _read_arguments(write, read)
+    if arguments is None or read.table.get("system") != write.table.get("system"):
+        return None
+    options = [".".join(each.path) for each in arguments_of(write.table, "body") if each.is_option]
+    known = _preconditions(write, read)
+    parent = Pair(
+        read=read.name,
+        action="parent",
+        noun=read.noun,
+        arguments=arguments,
+        ignore=options,
+        condition=known.get("condition", {}),
+        guard=known.get("guard", {}),
+    )
+    if _shows_as_field(write, read) and _sets_fields(write):
+        return replace(parent, action="update")
+    if "check" in read.verbs:  # it responds with only a status
+        return None
+    if read.segments == write.segments:
+        return _with_own_path(write, read, parent)
+    if parent.condition:  # the API itself says which change of the object matters
+        return parent
+    if read.segments == write.segments[:-1] and (pair := _with_path_above(write, read, parent)):
+        return pair
+    # Only naming a parent is no reason to make a request that the operator left out.
+    return parent if _has_opaque_id(read) and NOT_OFFERED not in read.table else None
+
+
+def _preconditions(write: Route, read: Route) -> Table:
+    known = write.table.get("preconditions")
+    upstream = read.table.get("upstream")
+    if isinstance(known, dict) and isinstance(upstream, dict) and known.get("read") == upstream.get("name"):
+        return known
+    return {}
+
+
+def _with_own_path(write: Route, read: Route, parent: Pair) -> Pair | None:
+    if write.method == "DELETE" and write.names_item and not _removes_link(write):
+        return replace(parent, action="delete")
+    # With a query or a body, a DELETE of a collection may remove only some of what the GET lists.
+    if write.method == "DELETE" and not write.names_item and "query" not in write.table and "body" not in write.others:
+        return replace(parent, action="delete")
+    if _sets_fields(write):
+        return replace(parent, action="update")
+    if not ADDS.isdisjoint(write.verbs):  # the object does not exist yet
+        return None
+    return parent if _has_opaque_id(read) else None
+
+
+def _with_path_above(write: Route, read: Route, parent: Pair) -> Pair | None:
+    if write.segments[-1] == "{}" and read.is_collection:
+        return _with_list(write, read, parent)
+    if read.names_item and not write.names_item and _acts_on(write, read):
+        return replace(parent, action="update", part=True)
     return None
+
+
+def _with_list(write: Route, read: Route, parent: Pair) -> Pair | None:
+    widest = {wanted.path[0]: value for wanted, value in widest_values(read.others.values())}
+    listed = replace(parent, arguments={**parent.arguments, **widest})
+    key = write.in_path[-1]
+    # A `{username}` does not say which field has it, and "Disable a repository" only takes it off the list.
+    has_field = key.words[-1] in KEYS
+    if write.method == "DELETE" and not (has_field and "delete" in write.verbs and not _removes_link(write)):
+        return replace(listed, action="update", part=True)
+    member = replace(listed, noun=write.noun, find=find_keys(key))
+    if write.method == "DELETE":
+        return replace(member, action="delete")
+    if has_field and _sets_fields(write) and ADDS.isdisjoint(write.verbs):
+        return replace(member, action="update")
+    return None
+
+
+def _acts_on(write: Route, read: Route) -> bool:
+    """Whether its summary is like "Pause a job" or "Update job labels", and not like "Enable alerts for a job"."""
+    summary = singulars(words_of(write.summary))
+    first_word = singulars(words_of(write.segments[-1]))[:1]
+    if not (LEAVES_OBJECT | GETS | ADDS).isdisjoint([*write.verbs, *first_word]) or _PREPOSITIONS.intersection(summary):
+        return False
+    noun = singulars(words_of(read.noun))[-1]
+    if noun in summary and not UPDATES.isdisjoint(summary[:1]):
+        return True
+    return summary[-1:] == (noun,) and not write.is_collection
+
+
+def _has_opaque_id(read: Route) -> bool:
+    """A name or a path already tells the approver which object it is."""
+    if not read.names_item:
+        return False
+    key = read.in_path[-1]
+    return key.words[-1] in OPAQUE_KEYS or key.kind == "number"
 
 
 def _shows_as_field(write: Route, read: Route) -> bool:
     """An issue shows its labels as their own GET does, and also has a name."""
     return write.table.get("shown_by_parent") is True and read.segments == write.segments[:-1]
-
-
-def _action(write: Route, read: Route) -> Action | None:
-    if _shows_as_field(write, read) and _sets_fields(write):
-        return "update"
-    if "check" in read.verbs:  # it responds with only a status
-        return None
-    if read.segments == write.segments:
-        if write.method == "DELETE" and write.names_item and not _removes_link(write):
-            return "delete"
-        if _sets_fields(write):
-            return "update"
-        if not ADDS.isdisjoint(write.verbs):  # the object does not exist yet
-            return None
-    if not read.names_item:
-        return None
-    key = read.in_path[-1]
-    return "parent" if key.words[-1] in OPAQUE_KEYS or key.kind == "number" else None
 
 
 def _removes_link(write: Route) -> bool:
@@ -116,7 +206,7 @@ def _sets_fields(write: Route) -> bool:
     return write.names_item or ("body" in write.others and ADDS.isdisjoint(write.verbs))
 
 
-def _read_arguments(write: Route, read: Route) -> dict[str, str] | None:
+def _read_arguments(write: Route, read: Route) -> dict[str, Any] | None:
     """Return None if the read needs an argument that the write does not have."""
     sources = list(zip(read.in_path, write.in_path, strict=False))
     for name, wanted in read.others.items():

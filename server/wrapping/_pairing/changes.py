@@ -58,9 +58,14 @@ def reads_in_other_modes(tables: Mapping[str, Table]) -> dict[str, list[str]]:
 def confirmed_pair(table: Table) -> Any:
     """Return the table's `pair` with the undo of its updates confirmed, or None if it has no update."""
     entries = pairs_of(table)
-    if not _EXCLUDE_PAIR.isdisjoint(table) or not any(entry.get("action") == "update" for entry in entries):
+    if not _EXCLUDE_PAIR.isdisjoint(table) or not any(map(sets_fields, entries)):
         return None
-    return _one_or_list([{**each, "confirmed": True} if each.get("action") == "update" else each for each in entries])
+    return _one_or_list([{**each, "confirmed": True} if sets_fields(each) else each for each in entries])
+
+
+def sets_fields(pair: Table) -> bool:
+    """Only such a write can be found again in its object, or be repeated with the earlier values."""
+    return pair.get("action") == "update" and not pair.get("part")
 
 
 def with_changes(text: str, changes: Mapping[str, TableChange]) -> str:
@@ -88,7 +93,7 @@ def _change_of(table: Table, guessed: Sequence[Pair]) -> TableChange | None:
     pair = _one_or_list([each.table() for each in guessed])
     keys = {"pair": pair, "pair_hash": pair_hash(pair)}
     if "undo" in replaced:  # the operator has confirmed that the earlier values can be sent back
-        keys["pair"] = confirmed_pair(keys)
+        keys["pair"] = confirmed_pair(keys) or pair
     return None if keys["pair"] == table.get("pair") else TableChange(keys, replaced)
 
 

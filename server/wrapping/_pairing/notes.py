@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from server.intents._profile_arguments import pairs_of
-from server.wrapping._pairing.arguments import Table
-from server.wrapping._pairing.changes import reads_in_other_modes
+from server.intents.declared.expressions import template_references
+from server.wrapping._pairing.arguments import Argument, Table, arguments_of
+from server.wrapping._pairing.changes import reads_in_other_modes, sets_fields
+from server.wrapping._pairing.preconditions import names_version
+from server.wrapping._pairing.words import OPAQUE_KEYS, words_of
 from server.wrapping._source import name_list
+from server.wrapping._suggestions import input_risk
 
 DIFF: Final = "diff"
 UNDO: Final = "undo"
 _BY_ACTION: Final = {
-    "update": ("name", DIFF, "recovery", UNDO),
+    "update": ("name", DIFF),
     "delete": ("name", DIFF, "copy"),
     "parent": ("name",),
     "count": ("count",),
@@ -30,20 +36,80 @@ def abilities(table: Table) -> list[str]:
         return []
     has_own_reads = not table.keys().isdisjoint(("current", "lookup", "steps", "changes"))
     entries = [] if has_own_reads else pairs_of(table)
-    words = [word for entry in entries for word in _BY_ACTION.get(entry.get("action", ""), ())]
+    words = [word for entry in entries for word in _pair_abilities(table, entry)]
     words += [word for key, word in (("current", DIFF), ("lookup", "recovery")) if key in table]
-    if any(map(_has_undo_call, [table, *entries])):
+    if _has_undo_call(table):
         words.append(UNDO)
     return list(dict.fromkeys(words))
 
 
-def _has_undo_call(owner: Table) -> bool:
+def _pair_abilities(table: Table, pair: Table) -> Iterator[str]:
+    yield from _BY_ACTION.get(pair.get("action", ""), ())
+    is_exact = sets_fields(pair) and _may_be_shown_as_sent(table, pair)
+    if is_exact:
+        yield "recovery"
+    if _always_refuses_undo(pair):
+        return
+    if _has_undo_call(pair) or (is_exact and _can_be_repeated(table, pair)):
+        yield UNDO
+
+
+def _undo_entries(owner: Table) -> list[Table]:
     undo = owner.get("undo", [])
-    return any("tool" in entry or "request" in entry for entry in (undo if isinstance(undo, list) else [undo]))
+    return undo if isinstance(undo, list) else [undo]
 
 
-def _is_paired_update(table: Table) -> bool:
-    return any(entry.get("action") == "update" for entry in pairs_of(table))
+def _always_refuses_undo(owner: Table) -> bool:
+    return any("refuse" in entry and "when" not in entry for entry in _undo_entries(owner))
+
+
+def _has_undo_call(owner: Table) -> bool:
+    has_call = any("tool" in entry or "request" in entry for entry in _undo_entries(owner))
+    return has_call and not _always_refuses_undo(owner)
+
+
+def _stored_arguments(table: Table, pair: Table) -> list[Argument]:
+    """Return the arguments that neither say which object is meant nor how to write it."""
+    templates = [pair.get("arguments", {}), pair.get("find", {}), table.get("request", "")]
+    address = {path[1:] for path in template_references(templates)}
+    options = [*pair.get("ignore", ()), *pair.get("condition", ())]
+    arguments = [each for whole in arguments_of(table) for each in _members(table, whole)]
+    return [each for each in arguments if each.path not in address and not _is_among(each, options)]
+
+
+def _members(table: Table, argument: Argument) -> list[Argument]:
+    return arguments_of(table, argument.path[0]) or [argument]
+
+
+def _is_among(argument: Argument, names: Sequence[str]) -> bool:
+    return argument.path[-1] in names or ".".join(argument.path) in names
+
+
+def _may_be_shown_as_sent(table: Table, pair: Table) -> bool:
+    stored = _stored_arguments(table, pair)
+    return not stored or not all(_is_among(each, pair.get("converted", ())) for each in stored)
+
+
+def _can_be_repeated(table: Table, pair: Table) -> bool:
+    """Whether any call of the tool can be made again with the earlier values."""
+    stored = _stored_arguments(table, pair)
+    inexact = [*pair.get("converted", ()), *pair.get("loses", ())]
+    for each in stored:
+        needs_version = names_version(each.words, is_number=each.kind == "number")
+        if each.is_required and (needs_version or _is_among(each, inexact)):
+            return False
+    usable = [each for each in stored if not (_is_among(each, inexact) or _gives_new_address(each, pair))]
+    return not stored or any(each.kind != "boolean" for each in usable) or usable == stored
+
+
+def _gives_new_address(argument: Argument, pair: Table) -> bool:
+    """After a rename or a move, the name or path by which the read found the object leads nowhere."""
+    address = [words_of(path[-1]) for path in template_references([pair.get("arguments", {}), pair.get("find", {})])]
+    nouns = words_of(pair.get("noun", ""))
+    own = [words for words in address if words and set(words[:-1]) <= set(nouns)]
+    is_opaque = any(words[-1] in OPAQUE_KEYS - {"identifier"} for words in own)
+    is_new = argument.words in (("new", "name"), ("new", "path")) or argument.words[0] == "destination"
+    return is_new and not is_opaque
 
 
 def ability_lines(tables: Mapping[str, Table]) -> Iterator[str]:
@@ -54,7 +120,7 @@ def ability_lines(tables: Mapping[str, Table]) -> Iterator[str]:
             groups[", ".join(words)].append(name)
     for label in sorted(groups, key=len, reverse=True):
         names = groups[label]
-        condition = _CONDITION if any(_is_paired_update(tables[name]) for name in names) else ""
+        condition = _CONDITION if any(sets_fields(pair) for name in names for pair in pairs_of(tables[name])) else ""
         yield f"with {label}: {name_list(names, _NAMES_MAX)}{condition}"
 
 
@@ -65,5 +131,16 @@ def mode_advice(server: str, tables: Mapping[str, Table]) -> Iterator[tuple[str,
         condition = "it changes" if len(reads) == 1 else "they change"
         yield (
             f"To show the object of {name_list(list(needed))}, Remit needs {name_list(reads)} in the mode read",
-            f"If {condition} nothing, run `remit wrap {server} --read {','.join(reads)}`.",
+            f"{_risks(reads, tables)}If {condition} nothing, run `remit wrap {server} --read {','.join(reads)}`.",
         )
+
+
+def _risks(reads: Sequence[str], tables: Mapping[str, Table]) -> str:
+    """Agents could then call these reads without approval, so say why they ask although they only read."""
+    by_risk = defaultdict[str, list[str]](list)
+    for name in reads:
+        with suppress(KeyError, TypeError, ValueError):  # the table of a tool that is off is not validated
+            table = tables[name]
+            by_risk[input_risk(name, table["description"], json.loads(table["input_schema"]))].append(name)
+    by_risk.pop("", None)
+    return "".join(f"A read such as {name_list(names)} {why}. " for why, names in by_risk.items())

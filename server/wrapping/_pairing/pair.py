@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 Action = Literal["update", "delete", "parent"]
@@ -19,14 +19,22 @@ class Pair:
     arguments: Mapping[str, Any]
     conditions: Sequence[str] = ()
     ignore: Sequence[str] = ()
+    part: bool = False
+    find: Mapping[str, str] = field(default_factory=dict)
+    condition: Mapping[str, str] = field(default_factory=dict)
+    guard: Mapping[str, str] = field(default_factory=dict)
 
     def table(self) -> dict[str, Any]:
         keys = {
             "when": " && ".join(self.conditions),
             "read": self.read,
             "action": self.action,
+            "part": self.part,
             "noun": self.noun,
             "arguments": dict(self.arguments),
-            "ignore": list(self.ignore) if self.action == "update" else [],
+            "find": dict(self.find),
+            "ignore": list(self.ignore) if self.action == "update" and not self.part else [],
+            "condition": dict(self.condition),
+            "guard": dict(self.guard),
         }
         return {key: value for key, value in keys.items() if value}

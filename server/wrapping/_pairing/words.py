@@ -19,6 +19,13 @@ MOVES: Final = word_set("assign move reassign reschedule")
 """These set a field if they take one value. Given a list, they may add to it."""
 DELETES: Final = word_set("del delete destroy drop erase purge remove rm trash")
 ADDS: Final = word_set("add append create increment insert prepend push upload")
+INSERTS: Final = word_set("append increment insert prepend")
+"""These additions go into an object, and not beside it."""
+LEAVES_OBJECT: Final = word_set(
+    "analyze call check clone compare copy count download duplicate execute export filter find fork generate import "
+    "install invoke list ping post preview query render reply request run search send star test trigger validate"
+)
+"""These use an object, and change something else or nothing."""
 _VERBS: Final = GETS | UPDATES | MOVES | DELETES | ADDS | word_set("list manage mark search")
 NUMBERS: Final = word_set("iid index num number")
 OPAQUE_KEYS: Final = NUMBERS | word_set("gid guid id identifier key pk sid uid uuid")

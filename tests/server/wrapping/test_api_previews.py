@@ -114,6 +114,6 @@ def test_no_read_is_added_that_would_show_credentials_or_more_than_is_deleted(de
     assert reads == {"note": {"id": "${args.id}", "version": "${args.version}"}}
 
     desk.modes("notes", *source, "--operation", "DELETE *")
-    tables = tomllib.loads((desk.home / "intents/notes.toml").read_text())["tools"]
-    reads = {name: table["current"]["query"] for name, table in tables.items() if "current" in table}
-    assert reads == {"note": {"version": "${args.version}"}}
+    file = tomllib.loads((desk.home / "intents/notes.toml").read_text())
+    paired = [name for name, table in file["tools"].items() if table.keys() & {"pair", "current"}]
+    assert (paired, list(file["pair_reads"])) == (["note"], ["get_notes_id"])

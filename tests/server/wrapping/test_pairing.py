@@ -22,13 +22,33 @@ PAIRS = [
     ("delete_file path branch message", "get_file_contents path ref?", "delete path=path ref=branch"),
     ("add_comment card_id text", "get_card id", "parent id=card_id"),
     ("edit_card_comment card_id id text", "get_card id", "parent id=card_id"),
-    ("remove_card_label card_id label", "get_card card_id", "parent card_id=card_id"),
-    ("delete_card card_id field?", "get_card card_id", "parent card_id=card_id"),
-    ("append_note note_id text", "get_note note_id", "parent note_id=note_id"),
+    ("remove_card_label card_id label", "get_card card_id", "part card_id=card_id"),
+    ("delete_card card_id field?", "get_card card_id", "delete card_id=card_id"),
+    ("append_note note_id text", "get_note note_id", "part note_id=note_id"),
+    ("update_page_section page_id heading content", "get_page page_id", "part page_id=page_id"),
+    ("set_heading page_id text level", "get_page page_id", "part page_id=page_id"),
+    ("edit_note id old_text new_text", "get_note id", "part id=id"),
+    ("complete_task task_id", "get_task task_id", "part task_id=task_id"),
+    ("write_range path sheet at rows", "read_range path sheet range?", "part path=path sheet=sheet"),
+    ("clear_range path sheet range", "read_range path sheet range?", "part path=path sheet=sheet range=range"),
+    ("remove_watcher card_id user", "get_card_watchers card_id", "part card_id=card_id"),
+    ("copy_card card_id board", "get_card card_id", "parent card_id=card_id"),
+    ("api_query_table table_id", "api_get_table table_id", "parent table_id=table_id"),
+    ("update_note note_uid text", "get_note id", "update id=note_uid"),
+    ("delete_note title", "read_note identifier", "delete identifier=title"),
+    ("delete_sheet file sheet_name", "get_sheet file_path sheet", "delete file_path=file sheet=sheet_name"),
+    ("delete_note title folder", "read_note identifier", ""),
+    ("delete_card name", "get_card id", ""),
+    ("update_label repo label_name color? state?", "list_labels repo state?", "update repo=repo name:label_name"),
+    ("complete_todo uid calendar", "list_todos calendar", "part calendar=calendar uid:uid"),
+    ("delete_repo name", "list_starred_repos", ""),
+    ("delete_comment id", "list_comments id", ""),
+    ("delete_comment card_id comment_id", "list_comments", ""),
+    ("create_label repo name", "list_labels repo", ""),
     ("edit_card_comment id text", "get_card id", ""),
     ("update_comment id text", "get_card id", ""),
     ("update_card card_number title", "get_card card_id", ""),
-    ("delete_comment card_id comment_id", "get_comments card_id", ""),
+    ("delete_comment card_id comment_id", "get_comments card_id", "delete card_id=card_id comment_id:comment_id"),
     ("update_worklog card_id worklog_id hours", "get_worklog card_id", ""),
     ("update_rows table filter values", "get_rows table", ""),
     ("write_file path branch content", "read_file path", ""),
@@ -97,7 +117,9 @@ def describe_api(tmp_path, url="https://notes.example"):
 def test_a_write_gets_only_the_read_of_its_object_or_its_parent(write, read, expected):
     words = []
     for pair in pairs_of(table("ask", write), table("read", read)):
-        words += [pair["action"], *(f"{name}={text[7:-1]}" for name, text in pair["arguments"].items())]
+        words.append("part" if pair.get("part") else pair["action"])
+        words += [f"{name}={text[7:-1]}" for name, text in pair.get("arguments", {}).items()]
+        words += [f"{name}:{text[7:-1]}" for name, text in pair.get("find", {}).items()]
     assert " ".join(words) == expected
     assert pairs_of(table("ask", write), table("ask", read)) == []
 
@@ -109,7 +131,8 @@ def test_an_argument_that_chooses_the_action_becomes_a_condition():
     assert update["arguments"] == {"method": "get", "id": "${to_number(args.id)}"}
     assert (delete["action"], delete["when"]) == ("delete", "args.method == 'delete' && args.id != `null`")
     write = table("ask", "write_card id text", mode={"enum": ["append", "replace"], "default": "append"})
-    assert pairs_of(write, read)[0]["when"] == "args.mode == 'replace'"
+    replacing, appending = pairs_of(write, read)
+    assert (replacing["when"], "part" in replacing, appending["part"]) == ("args.mode == 'replace'", False, True)
 
 
 @pytest.mark.parametrize("schema", ["", "[]", '{"properties": 1}', '{"properties": {"id": {"$ref": 1}, "$": true}}'])
@@ -192,9 +215,13 @@ def test_yes_alone_does_not_end_a_rule_by_updating_a_profile(desk, tmp_path):
 
 
 def test_pairs_replace_an_apis_generated_reads_but_not_an_edited_one(desk, tmp_path):
-    done = desk.wrap(*describe_api(tmp_path), "--yes", "--operation", "p*_note,delete_note,untag", "--undo", "put_note")
-    assert ("--operation get_note" in str(done.document["notes"]), paired(desk)) == (True, set())
-    own = tables(desk)["patch_note"]["current"] | {"unordered": True}
+    desk.modes(*describe_api(tmp_path), "--operation", "p*_note,delete_note,untag")
+    remove_keys(desk, "pair", "pair_hash")
+    request = tables(desk)["put_note"]["request"]
+    current = {"request": request.replace("PUT", "GET"), "proposed": "args.body"}
+    refusal = {"when": "before == `null`", "refuse": "The object did not exist before."}
+    desk.edit("notes", "put_note", current=current, undo=[refusal, {"request": request, "json": "${before}"}])
+    own = current | {"partial": True, "unordered": True}
     desk.edit("notes", "patch_note", current=own)
     desk.modes(*describe_api(tmp_path), "--operation", "get_note", "--read", "get_note")
     found = tables(desk)

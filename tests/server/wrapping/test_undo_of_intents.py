@@ -112,16 +112,13 @@ async def test_confirmed_inverses_restore_an_edited_issue_and_delete_only_the_cr
 def test_each_guess_is_confirmed_separately(desk, tmp_path, monkeypatch):
     note = {"content": {"application/json": {"schema": {"properties": {"id": {}, "text": {"type": "string"}}}}}}
     write = {"requestBody": note, "responses": {"200": note}}
-    item = {"get": {"responses": {"200": note}}, "put": {"operationId": "replace", **write}, "delete": {}}
+    item = {"get": {"responses": {"200": note}}, "delete": {}}
     paths = {"/notes": {"post": {"operationId": "create", **write}}, "/notes/{noteId}": item}
+    paths |= {"/tags": {"post": {"operationId": "tag", **write}}, "/tags/{tagId}": item}
     (file := tmp_path / "api.json").write_text(json.dumps({"openapi": "3.0.3", "paths": paths}))
     answer_prompts(monkeypatch, "review\n\n\nn\ny\n")
-    done = desk.wrap("notes", "--openapi", str(file), "--url", "https://notes.example", "--operation", "create,replace")
+    done = desk.wrap("notes", "--openapi", str(file), "--url", "https://notes.example", "--operation", "create,tag")
     assert done.code == 0, done.stdout
     tables = tomllib.loads((desk.home / "intents/notes.toml").read_text())["tools"]
-    text = str([each.get("undo") for each in tables.values()])
-    assert ("DELETE /notes/{noteId}" in done.stderr, "DELETE" in text, "without_nulls(before)" in text) == (
-        True,
-        False,
-        True,
-    )
+    assert "DELETE /notes/{noteId}" in done.stderr
+    assert [name for name, each in tables.items() if "undo" in each] == ["tag"]

@@ -1,30 +1,25 @@
-"""Builds the `current` read for a deletion, a file in Base64 or a replaced list, from the GET on the same path.
+"""Builds the `current` read for a file that an API takes and returns in Base64, which a pair would not decode.
 
-A file is compared with the branch that the call names, and a list only with the GET's first page. No read is added if
-it may return credentials, or if the DELETE may remove only some of what the GET lists.
+The file is compared with the branch that the call names. No read is added if it may return credentials.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any, Final
 
 from server.wrapping._openapi.document import UnsupportedOperation
-from server.wrapping._openapi.inverses import lost_by_deletion
-from server.wrapping._openapi.operations import JSON, PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation
 from server.wrapping._openapi.schemas import fields_of
 from server.wrapping._suggestions import credential_risk, suggests_change
 
-_AFTER_EARLIER_CALLS: Final = {"guard": False, "save": False}
-"""Earlier calls of a plan may change the object through other paths. The displayed lines are still guarded."""
 _NO_FILE: Final = (
     "This file does not exist there now. If an earlier call creates its branch, this call may replace or delete "
     "lines that Remit cannot show."
 )
 
 
-def preview_keys(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> dict[str, Any]:
+def file_keys(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> dict[str, Any]:
     """`call` has the keys of the tool's table, and `body` is the schema of its request body."""
     if not isinstance(operation.item.get("get"), dict):
         return {}
@@ -38,24 +33,14 @@ def _keys(operation: ApiOperation, get: ApiOperation, call: Mapping[str, Any], b
     if (read := _read_call(get, call)) is None:
         return {}
     document = operation.document
-    response = document.resolve((get.data.get("responses") or {}).get("200"))
-    returned = document.resolve((response.get("content") or {}).get(JSON, response).get("schema"))
+    if not _returns_file(get, document.resolve(get.response_schema())):
+        return {}
     sent = fields_of(document, body)[0] if "json" in call else {}
-    is_file = _returns_file(get, returned)
     if operation.method == "DELETE":
-        names_item = PLACEHOLDER.fullmatch(operation.path.rstrip("/").rpartition("/")[2])
-        if not names_item and (body is not None or "query" in call):  # it may delete only some of what GET lists
-            return {}
-        if is_file:
-            return _file_keys(operation, get, read, sent)
-        value = f"type(body) == 'object' && {lost_by_deletion(get, None)} || not_null(body, text)"
-        return {"current": {**read, "value": value, **_AFTER_EARLIER_CALLS}}
-    if is_file and "base64" in str(document.resolve(sent.get("content"))).lower():
-        return _file_keys(operation, get, read, sent)
-    if operation.method == "PUT" and "json" in call and "query" not in call and returned.get("type") == "array":
-        sides = _list_sides(operation, returned, body)
-        return {"current": {**read, **sides, **_AFTER_EARLIER_CALLS}} if sides else {}
-    return {}
+        names_file = bool(PLACEHOLDER.fullmatch(operation.path.rstrip("/").rpartition("/")[2]))
+    else:
+        names_file = "base64" in str(document.resolve(sent.get("content"))).lower()
+    return _file_keys(operation, get, read, sent) if names_file else {}
 
 
 def _read_call(get: ApiOperation, call: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -108,28 +93,3 @@ def _as_text(encoded: str) -> str:
     """A binary file stays in Base64, because a decoded one would look like text that was damaged."""
     text = f"from_base64({encoded})"
     return f"(contains({text}, `\"\\ufffd\"`) && join('', ['Not text. In Base64: ', {encoded}]) || {text})"
-
-
-def _list_sides(operation: ApiOperation, returned: Mapping[str, Any], body: Any) -> dict[str, str]:
-    """A request often has the IDs or names of the objects that GET lists."""
-    document = operation.document
-    fields = fields_of(document, body)[0]
-    name = next(iter(fields)) if len(fields) == 1 else ""
-    schema = document.resolve(fields[name] if name else body)
-    if schema.get("type") != "array" or (name and not re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII)):
-        return {}
-    given = f"not_null(args.body{name and f'.{name}'}, `[]`)"
-    listed = fields_of(document, returned.get("items"))[0]
-    written = fields_of(document, schema.get("items"))[0]
-    if not listed:
-        return {"value": "body", "proposed": given}
-    if written:
-        shared = [each for each in written if each in listed and re.fullmatch(r"[A-Za-z_]\w*", each, re.ASCII)]
-        selection = ", ".join(f"{each}: {each}" for each in shared)
-        return {"value": f"body[].without_nulls({{{selection}}})", "proposed": given} if shared else {}
-    if not (keys := [each for each in ("id", "name") if each in listed]):
-        return {}
-    before = "not_null(before, `[]`)"
-    kept = f"having({before}, [{', '.join(map(repr, keys))}], {given})"
-    added = f"without({given}, {before}[].[{', '.join(keys)}][])"
-    return {"value": f"body[].{{{', '.join(f'{key}: {key}' for key in keys)}}}", "proposed": f"[{kept}, {added}][]"}

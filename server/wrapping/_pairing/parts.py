@@ -1,0 +1,115 @@
+"""Decides whether an MCP tool changes a part of a read's object: a section, some cells, a tag or its state."""
+
+from __future__ import annotations
+
+from server.wrapping._pairing.by_list import is_list
+from server.wrapping._pairing.matches import Match, object_nouns
+from server.wrapping._pairing.signatures import Signature
+from server.wrapping._pairing.words import (
+    ADDS,
+    DELETES,
+    GETS,
+    INSERTS,
+    KEYS,
+    LEAVES_OBJECT,
+    OPAQUE_KEYS,
+    UPDATES,
+    Words,
+    singular,
+    singulars,
+    words_of,
+)
+
+
+def part_nouns(match: Match) -> Words:
+    """Return the words of the write's name that the read's object does not explain, such as `section`."""
+    words = tuple(word for word in object_nouns(match.write.phrase.nouns) if word not in match.nouns)
+    return words if match.write.phrase.verb else words[1:]
+
+
+def mentions(match: Match) -> int:
+    """Count the words for what the write changes that the read's name or description has."""
+    changed = {*part_nouns(match)} or {*singulars(match.write.phrase.subject)}
+    return len(changed.intersection([*match.nouns, *match.read.described]) - {"and", "or", "to"})
+
+
+def acts_on(write: Signature, nouns: Words) -> bool:
+    """Whether it is like `complete_task`: a verb that Remit does not know, and nothing else but the object."""
+    if write.phrase.verb:
+        return write.phrase.verb == "mark" and not write.selector and set(nouns) <= set(singulars(write.phrase.nouns))
+    others = [word for word in write.phrase.nouns if singular(word) not in nouns]
+    return len(others) == 1 and _changes_in_place(write, others[0])
+
+
+def changes_part(match: Match, tools: list[Signature]) -> bool:
+    """`tools` are all the tools of the server, in any mode."""
+    write = match.write
+    if write.is_unclear or not match.is_addressed or _has_ambiguous_key(match):
+        return False
+    own = singulars(write.phrase.nouns)
+    is_named = set(match.nouns) <= set(own)
+    if is_named and acts_on(write, match.nouns):
+        return True
+    part = part_nouns(match)
+    if not _changes_existing(match, tools) or _has_own_id(match, part):
+        return False
+    if is_named and not part:
+        return True
+    argument_words = {word for each in match.used for word in each.words}
+    reads_only_part = match.nouns[-1:] == own[-1:] and set(match.nouns) <= {*own, *argument_words}
+    if reads_only_part or (part and mentions(match)):
+        return True
+    if write.selector and not set(part) <= set(singulars(words_of(write.selected))):
+        return False
+    if any(_reads_noun(each, part) for each in tools):  # it is an object of its own, which this read may not show
+        return False
+    return bool(write.phrase.verb) and match.key is not None and (is_named or match.has_opaque_key)
+
+
+def _changes_in_place(write: Signature, verb: str) -> bool:
+    """The description can explain a verb, as "Add a note" does for `annotate`."""
+    verbs = {verb, *write.described[:1]}
+    return singular(verb) == verb and verbs.isdisjoint(LEAVES_OBJECT | GETS | (ADDS - INSERTS))
+
+
+def _changes_existing(match: Match, tools: list[Signature]) -> bool:
+    write = match.write
+    verb = write.phrase.verb
+    if not verb:
+        others = [word for word in write.phrase.nouns if singular(word) not in match.nouns]
+        return not write.selector and all(_changes_in_place(write, word) for word in others[:1])
+    if verb == "add":
+        return not write.selector and any(_removes_by_value(each, write) for each in tools)
+    return verb in UPDATES | DELETES | INSERTS
+
+
+def _removes_by_value(other: Signature, addition: Signature) -> bool:
+    """A tag is removed with the arguments that added it. A comment gets an ID, and so is an object of its own."""
+    if other.phrase.verb not in DELETES or singulars(other.phrase.nouns) != singulars(addition.phrase.nouns):
+        return False
+    added, removed = ({each.words for each in tool.arguments if each.is_required} for tool in (addition, other))
+    return added == removed
+
+
+def _has_ambiguous_key(match: Match) -> bool:
+    """The `id` of `edit_issue_comment` is probably the comment's."""
+    has_bare_key = any(len(each.words) == 1 and each.words[0] in KEYS - {"path"} for each in match.used)
+    if not has_bare_key or acts_on(match.write, match.nouns):
+        return False
+    own = object_nouns(match.write.phrase.nouns)
+    if own[-1:] == match.nouns[-1:] or (match.write.selector and own[:1] == match.nouns[:1]):
+        return False
+    # With an argument for the part, as in `remove_tag(id, tag)`, the ID can only be the object's.
+    named_parts = [each for each in match.unused if each.is_required and singulars(each.words) == own[-1:]]
+    return not named_parts or match.write.phrase.verb in UPDATES
+
+
+def _has_own_id(match: Match, part: Words) -> bool:
+    keys = [each for each in match.unused if each.words[-1] in OPAQUE_KEYS]
+    nouns = {*part, *match.nouns[-1:]}
+    return any(len(each.words) == 1 or not nouns.isdisjoint(each.words) for each in keys)
+
+
+def _reads_noun(tool: Signature, part: Words) -> bool:
+    is_read = tool.phrase.verb in GETS or is_list(tool)
+    return is_read and any(word in part for word in singulars(tool.phrase.subject)[-1:])

@@ -1,0 +1,46 @@
+"""Recognizes an optional argument that makes a write conditional on the object's version."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from server.wrapping._pairing.words import Words, word_set, words_of
+
+_VERSIONS: Final = word_set("checksum digest etag hash rev revision sha version")
+_EXPECTS: Final = word_set("expected if match")
+_DESCRIBES_CONDITION: Final = re.compile(
+    r"(?i)must (\w+ ){0,3}match|(not|n't) match|optimistic|concurren|precondition|only if (it|the)\b.* (still|match)"
+)
+_NAMES_NEXT_VERSION: Final = re.compile(
+    r"(?i)increment|plus one|\+ ?1\b|next (version|revision)|new (version|revision)"
+)
+
+
+def expected_field(name: str, description: str) -> Words:
+    """Return the words of the field whose value the argument expects, or none if it is no precondition.
+
+    `expected_head_sha` expects `head sha`. A plain `version` may be data, so its description must say otherwise.
+    """
+    words = words_of(name)
+    if words == ("if", "match"):
+        return ("etag",)
+    subject = tuple(word for word in words if word not in _EXPECTS)
+    if not subject or subject[-1] not in _VERSIONS or "none" in words or _NAMES_NEXT_VERSION.search(description):
+        return ()
+    is_condition = subject != words or subject == ("lock", "version") or _DESCRIBES_CONDITION.search(description)
+    return subject if is_condition else ()
+
+
+def names_version(words: Words, *, is_number: bool) -> bool:
+    """Whether a required argument is the object's version. A `version` that is a text is usually data."""
+    if words in (("version",), ("revision",)):
+        return is_number
+    return words in (("sha",), ("rev",), ("etag",)) or bool(expected_field(" ".join(words), ""))
+
+
+def likely_expression(subject: Words) -> str:
+    """Return an expression for that field in an object whose schema is unknown."""
+    first, *rest = subject
+    spellings = ["_".join(subject), "".join([first, *map(str.capitalize, rest)]), ".".join(subject)]
+    return " || ".join(dict.fromkeys(spellings))
