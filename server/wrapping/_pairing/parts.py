@@ -56,14 +56,14 @@ def changes_part(match: Match, tools: list[Signature]) -> bool:
     if is_named and not part:
         return True
     argument_words = {word for each in match.used for word in each.words}
-    reads_only_part = match.nouns[-1:] == own[-1:] and set(match.nouns) <= {*own, *argument_words}
-    if reads_only_part or (part and mentions(match)):
+    is_related = set(match.nouns) <= {*own, *argument_words}
+    if (is_related and match.nouns[-1:] == own[-1:]) or (part and mentions(match)):
         return True
     if write.selector and not set(part) <= set(singulars(words_of(write.selected))):
         return False
     if any(_reads_noun(each, part) for each in tools):  # it is an object of its own, which this read may not show
         return False
-    return bool(write.phrase.verb) and match.key is not None and (is_named or match.has_opaque_key)
+    return is_related and bool(write.phrase.verb) and match.key is not None and (is_named or match.has_opaque_key)
 
 
 def _changes_in_place(write: Signature, verb: str) -> bool:

@@ -22,7 +22,7 @@ def guessed(*tables):
     return {name: [pair.table() for pair in pairs] for name, pairs in guess_pairs(server(*tables)).items()}
 
 
-def described(description, mode, signature, **properties):
+def described(description, mode, signature, /, **properties):
     return table(mode, signature, **properties) | {"description": description}
 
 

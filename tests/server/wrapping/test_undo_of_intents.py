@@ -105,7 +105,8 @@ async def test_confirmed_inverses_restore_an_edited_issue_and_delete_only_the_cr
             assert {"title": "Second", "state": "open"}.items() <= gitea.get(f"{issues}/2").json().items()
             assert (await undo(agent, created))["state"] == "SUCCESS"
             assigned = await agent.run("gitea_issue_edit_issue", at | {"index": 1, "body": {"assignees": ["acme"]}})
-            assert (await undo(agent, assigned))["code"] == "not_undoable"
+            assert (await undo(agent, assigned))["state"] == "SUCCESS"
+            assert not gitea.get(f"{issues}/1").json()["assignees"]
         assert [issue["title"] for issue in gitea.get(issues).json()] == ["Third", "First"]
 
 
