@@ -9,8 +9,8 @@ from typing import Any
 from server.wrapping._openapi.document import OpenApiDocument, UnsupportedOperation
 from server.wrapping._openapi.operations import ApiOperation, reads_above
 from server.wrapping._openapi.schemas import fields_of
-from server.wrapping._pairing.preconditions import expected_field
-from server.wrapping._pairing.words import Words, words_of
+from server.wrapping._preconditions import Words, expected_field
+from server.wrapping._suggestions import split_words
 
 
 def precondition_keys(operation: ApiOperation, arguments: Mapping[str, Any], required: list[str]) -> dict[str, Any]:
@@ -41,20 +41,20 @@ def _conditional_arguments(
     for name, schema in optional.items():
         description = str(schema.get("description") or document.resolve(schema).get("description") or "")
         if subject := expected_field(name.removeprefix("body."), description):
-            yield name, subject, words_of(description)
+            yield name, subject, _words(description)
 
 
 def _field_path(document: OpenApiDocument, fields: Mapping[str, Any], subject: Words, described: Words) -> Words:
     """A `sha` that "the head must match" is `head.sha`, if the object has no `sha` of its own."""
     names = [name for name in fields if name.isidentifier()]
-    if own := [name for name in names if words_of(name) == subject]:
+    if own := [name for name in names if _words(name) == subject]:
         return (own[0],)
     nested = [
         (name, inner)
         for name in names
         for inner in fields_of(document, fields[name])[0]
         if inner.isidentifier()
-        and (words_of(f"{name} {inner}") == subject or (words_of(inner) == subject and name in described))
+        and (_words(f"{name} {inner}") == subject or (_words(inner) == subject and name in described))
     ]
     return nested[0] if len(nested) == 1 else ()
 
@@ -64,3 +64,7 @@ def _branches(document: OpenApiDocument, fields: Mapping[str, Any], path: Words)
     for name, schema in fields.items() if len(path) > 1 else ():
         if name.isidentifier() and {path[-1], "ref"} <= fields_of(document, schema)[0].keys():
             yield f"{name} branch", f"{name}.ref"
+
+
+def _words(text: str) -> Words:
+    return tuple(split_words(text))

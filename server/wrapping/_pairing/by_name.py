@@ -15,7 +15,6 @@ from server.wrapping._pairing.by_list import find_keys, is_list, is_plural, matc
 from server.wrapping._pairing.matches import WHOLE_OBJECT, Match, identifies, match_read, object_nouns
 from server.wrapping._pairing.pair import Action, Pair
 from server.wrapping._pairing.parts import acts_on, changes_part, mentions
-from server.wrapping._pairing.preconditions import expected_field, likely_expression
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import (
     ADDS,
@@ -33,6 +32,7 @@ from server.wrapping._pairing.words import (
     singulars,
     word_set,
 )
+from server.wrapping._preconditions import expected_field, likely_expression
 
 _DELETION_OPTIONS: Final = word_set("confirm confirmation etag force message reason revision sha version")
 _SCOPES: Final = word_set("branch database environment namespace workspace")
@@ -258,7 +258,11 @@ def _pair(candidate: _Candidate, tools: list[Signature]) -> Pair:
         conditions.append(f"{member.expression} != `null`")
     if candidate.effect is not _Effect.CONCERNS:
         conditions += _object_conditions(match, tools)
-    options = [match.write.selector, *(each for each in match.write.arguments if each.is_option)]
+    options = [each for each in match.write.arguments if each.is_option]
+    if candidate.effect is _Effect.DELETES:  # the page warns about any other argument
+        options += [each for each in match.unused if each.words[0] in ("confirm", "confirmation", "reason")]
+    elif match.write.selector:
+        options.insert(0, match.write.selector)
     return Pair(
         read=match.read.name,
         action=_ACTIONS[candidate.effect],
@@ -267,7 +271,7 @@ def _pair(candidate: _Candidate, tools: list[Signature]) -> Pair:
         arguments=match.read_arguments(widest_values(match.read.arguments) if member else None),
         find=find_keys(member) if member else {},
         conditions=conditions,
-        ignore=[".".join(each.path) for each in options if each],
+        ignore=[".".join(each.path) for each in options],
         condition=_preconditions(match) if candidate.effect is not _Effect.CONCERNS else {},
     )
 
@@ -275,12 +279,12 @@ def _pair(candidate: _Candidate, tools: list[Signature]) -> Pair:
 def _noun(candidate: _Candidate) -> Words:
     match = candidate.match
     subject = match.read.phrase.subject
-    if match.key or candidate.member:
+    if candidate.member:
         return object_nouns(subject)
     if _reads_more(match) and match.used:  # `read_range(path, sheet)` without a range reads a sheet
         words = match.used[-1].words
         return tuple(word for word in words if word not in KEYS) or object_nouns(subject)
-    return subject if is_plural(match.read) else object_nouns(subject)
+    return subject if is_plural(match.read) and not match.key else object_nouns(subject)
 
 
 def _object_conditions(match: Match, tools: list[Signature]) -> Iterator[str]:

@@ -12,8 +12,8 @@ from server.intents._profile_arguments import pairs_of
 from server.intents.declared.expressions import template_references
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
 from server.wrapping._pairing.changes import reads_in_other_modes, sets_fields
-from server.wrapping._pairing.preconditions import names_version
 from server.wrapping._pairing.words import OPAQUE_KEYS, words_of
+from server.wrapping._preconditions import names_version
 from server.wrapping._source import name_list
 from server.wrapping._suggestions import input_risk
 

@@ -33,7 +33,7 @@ class Pair:
             "noun": self.noun,
             "arguments": dict(self.arguments),
             "find": dict(self.find),
-            "ignore": list(self.ignore) if self.action == "update" and not self.part else [],
+            "ignore": list(self.ignore) if self.action != "parent" and not self.part else [],
             "condition": dict(self.condition),
             "guard": dict(self.guard),
         }

@@ -87,7 +87,7 @@ async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch)
 
             replacing = await agent.propose(*call("issue_replace_labels", index=1, body={"labels": labels[:1]}))
             text = await shown(replacing)
-            assert ("removes 1 of 2 from `labels`" in text, '-    \\"b\\"' in text) == (True, True), text
+            assert ("removes 1 of 2 from `labels`" in text, '-    \\"b (2)\\"' in text) == (True, True), text
             gitea.post(f"{BASE}/issues/1/labels", json={"labels": labels[2:]})
             assert (await approved(agent, replacing))["state"] == "FAILED"
             await run("issue_replace_labels", index=1, body={"labels": ["c"]})

@@ -71,6 +71,20 @@ def test_a_merge_is_conditional_on_the_head_also_in_a_file_that_is_wrapped_again
     assert tables(desk)["merge"]["pair"] == pair
 
 
+async def test_a_merge_without_a_hash_sends_the_head_that_was_shown(desk, tmp_path, api):
+    pull = {"number": 7, "title": "Fix", "head": {"ref": "fix", "sha": "a1"}, "base": {"ref": "main", "sha": "b2"}}
+    api.routes |= {"GET /pulls/7": lambda request: (200, pull), "PUT /pulls/7/merge": (200, {"merged": True})}
+    await desk.wrapped(*describe_merge(tmp_path, api.url))
+    async with serving(desk) as agent:
+        waiting = await agent.propose("notes_merge", {"number": "7"})
+        page = json.dumps((await desk.asks("approve", waiting["command_id"], "--show")).document)
+        assert all(text in page for text in ("a1", "fix", "base branch"))
+        pull["head"]["sha"] = "c3"
+        assert (await approved(agent, waiting))["state"] == "FAILED"
+        assert (await agent.run("notes_merge", {"number": "7"}))["state"] == "SUCCESS"
+    assert [json.loads(request.body) for request in api.sent("PUT /pulls/7/merge")] == [{"sha": "c3"}]
+
+
 @pytest.mark.parametrize(
     ("right", "wrong", "advice"),
     [('read = "get_note"', 'read = "get_noet"', "get_note"), ("{ id = ", "{ idd = ", "pair.arguments.idd")],

@@ -63,6 +63,12 @@ def test_tools_that_are_named_after_their_product_take_the_noun_of_their_key():
     assert [(pair["action"], pair["noun"]) for (pair,) in found.values()] == [("update", "task"), ("parent", "task")]
 
 
+def test_the_options_of_a_deletion_are_listed_unless_they_may_widen_it():
+    options = {"confirm": {"type": "boolean"}, "recursive": {"type": "boolean"}}
+    found = guessed(table("read", "get_file path"), table("ask", "delete_file path commit_message", **options))
+    assert found["delete_file"][0]["ignore"] == ["commit_message", "confirm"]
+
+
 def test_a_list_is_read_as_widely_as_it_can_be_and_never_filtered_by_a_new_value():
     options = {"status": {"enum": ["OPEN", "ALL"]}, "limit": {"type": "integer", "maximum": 200}}
     found = guessed(

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from server.wrapping._pairing.words import Words, word_set, words_of
+from server.wrapping._suggestions import split_words
 
-_VERSIONS: Final = word_set("checksum digest etag hash rev revision sha version")
-_EXPECTS: Final = word_set("expected if match")
+Words = tuple[str, ...]
+_VERSIONS: Final = ("checksum", "digest", "etag", "hash", "rev", "revision", "sha", "version")
+_EXPECTS: Final = ("expected", "if", "match")
 _DESCRIBES_CONDITION: Final = re.compile(
     r"(?i)must (\w+ ){0,3}match|(not|n't) match|optimistic|concurren|precondition|only if (it|the)\b.* (still|match)"
 )
@@ -22,7 +23,7 @@ def expected_field(name: str, description: str) -> Words:
 
     `expected_head_sha` expects `head sha`. A plain `version` may be data, so its description must say otherwise.
     """
-    words = words_of(name)
+    words = tuple(split_words(name))
     if words == ("if", "match"):
         return ("etag",)
     subject = tuple(word for word in words if word not in _EXPECTS)
