@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -22,7 +23,7 @@ from server.intents._pairs.table import Tool
 from server.intents._pairs.terms import Terms
 from server.intents.declared._partial_lists import PartialList, partial_list
 from server.intents.declared._watch import CHANGED
-from server.intents.declared.expressions import BadValue
+from server.intents.declared.expressions import BadValue, split_template
 from server.intents.declared.models import settings_scope
 from server.intents.declared.operations import DeclaredContext
 
@@ -31,6 +32,7 @@ PLANNED: Final = "planned"
 """At a call's turn in a plan, the name of the result that the plan's page showed."""
 READ_PAUSES_S: Final = (0.5, 1.0, 2.0, 4.0, 8.0, 8.0, 8.0, 8.0, 8.0, 8.0)
 """The pauses between the reads of an approved call. A tool's error does not say whether it will pass."""
+_RESERVED_PATHS: Final = re.compile(r"(?:encode|with)_slashes\(([^,()]+)(?:, '[^']*')*\)")
 _NAME_CHARS_MAX: Final = 72
 
 
@@ -125,7 +127,9 @@ class PairWatch:
         read = self.reads.get(call.pair.read)
         path = (self.tool.declaration.steps[0].request or "").partition(" ")[2]
         is_update = call.method in ("PUT", "PATCH", "DELETE")
-        return is_update and read is not None and read.declaration.checks[0].request == f"GET {path}"
+        if not is_update or read is None:
+            return False
+        return _address(read.declaration.checks[0].request or "") == _address(f"GET {path}")
 
     def state(self, ctx: DeclaredContext, readings: Readings) -> ObjectState | None:
         call = self.call_of(ctx)
@@ -158,6 +162,13 @@ def readings_of(state: ObjectState | None) -> Readings:
 def not_readable(error: NotShown) -> Unprepared:
     """Return the error that ends a write whose diff was shown. As an outage, it would pause the whole server."""
     return Unprepared(FailureClass.PERMANENT, NOT_READABLE, message=f"Remit could not read it, because {error}.")
+
+
+def _address(request: str) -> list[Any]:
+    """Each method refuses other values with slashes, so two templates of one URL can differ in those lists."""
+    return [
+        part if isinstance(part, str) else _RESERVED_PATHS.sub(r"\1", part.source) for part in split_template(request)
+    ]
 
 
 def _valid_arguments(read: Tool, call: PairedCall) -> dict[str, Any]:

@@ -76,7 +76,7 @@ async def test_a_merge_without_a_hash_sends_the_head_that_was_shown(desk, tmp_pa
     api.routes |= {"GET /pulls/7": lambda request: (200, pull), "PUT /pulls/7/merge": (200, {"merged": True})}
     await desk.wrapped(*describe_merge(tmp_path, api.url))
     async with serving(desk) as agent:
-        waiting = await agent.propose("notes_merge", {"number": "7"})
+        waiting = await agent.propose("notes_merge", {"number": "7", "body": {}})
         page = json.dumps((await desk.asks("approve", waiting["command_id"], "--show")).document)
         assert all(text in page for text in ("a1", "fix", "base branch"))
         pull["head"]["sha"] = "c3"
