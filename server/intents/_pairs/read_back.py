@@ -66,7 +66,7 @@ class ReadBack:
         if now.is_other_object:
             return {NOTICE: f"The server now shows another {noun} at this address, so Remit could not read it back."}
         if now.is_deletion:
-            return {} if now.shows_write else {NOTICE: f"The server still showed the {noun} afterwards."}
+            return self._about_deletion(now)
         if now.item is None:
             return {} if self.before[CURRENT].is_absent else {NOTICE: f"{RENAMED} Remit cannot undo this."}
         found = self._about_written_fields(now, ctx)
@@ -75,6 +75,15 @@ class ReadBack:
         for sentence in found.keys() & {NOTICE, REMARK}:
             found[sentence] = mask_secrets(found[sentence], secrets)
         return found
+
+    def _about_deletion(self, now: ObjectState) -> dict[str, str]:
+        noun = self.call.pair.noun
+        if not now.shows_write:
+            return {NOTICE: f"The server still showed the {noun} afterwards."}
+        is_explained = self.earlier is None or not self.call.unexplained_options(self.earlier.item)
+        if is_explained or self.call.terms.is_former:
+            return {}
+        return {NOTICE: f"Remit cannot tell what the call's options have deleted besides, or instead of, the {noun}."}
 
     def _about_written_fields(self, now: ObjectState, ctx: DeclaredContext) -> dict[str, str]:
         differing = [each for each in now.compared if not each.shows_sent]

@@ -107,6 +107,8 @@ def test_an_undo_needs_a_field_that_showed_the_write_in_some_spelling(sent, befo
 def test_an_unexplained_option_of_a_deletion_is_a_warning(options, named):
     state = ObjectState(call_with(options, action="delete"), {"id": 2, "title": "Clients"})
     assert [name for name in options if f"`{name}`" in "".join(wording.warnings(state))] == named
+    deleted = ReadBack(state.call, state.readings(), ObjectState(state.call, None).readings())
+    assert (NOTICE in deleted.differences(SimpleNamespace(settings=None))) == bool(named)
 
 
 @pytest.mark.parametrize("where", [{"operation": "append"}, {"section": "## Open"}])
