@@ -48,7 +48,10 @@ def pairs_of(keys: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def without_optional_reads(keys: Mapping[str, Any], tables: Tables) -> dict[str, Any]:
-    """Leave out the `probes` and `affects` whose tools are off or missing. The other keys work without them."""
+    """Leave out the `probes` and `affects` whose tools are off or missing. The other keys work without them.
+
+    A warning with `read_when` is then shown for every call that would have made its read.
+    """
 
     def is_usable(call: Any) -> bool:
         return all(tool in tables and tables[tool]["mode"] != "off" for tool in called_tools(call))
@@ -58,7 +61,14 @@ def without_optional_reads(keys: Mapping[str, Any], tables: Tables) -> dict[str,
             return read
         return {**read, "probes": {name: call for name, call in read["probes"].items() if is_usable(call)}}
 
+    def with_usable_read(warning: Any) -> Any:
+        if is_usable(warning) or "read_when" not in warning:
+            return warning
+        return {"when": warning["read_when"], "message": warning.get("message")}
+
     kept = {key: value for key, value in keys.items() if key != "affects" or is_usable(value)}
+    if "warn" in kept:
+        kept["warn"] = list(map(with_usable_read, kept["warn"]))
     if "current" in kept:
         kept["current"] = with_usable_probes(kept["current"])
     if isinstance(kept.get("watch"), dict):
@@ -67,12 +77,19 @@ def without_optional_reads(keys: Mapping[str, Any], tables: Tables) -> dict[str,
 
 
 def without_absent_options(value: Any, tool: str, tables: Tables) -> Any:
-    """Leave out each `NAME = "${args.NAME}"` that neither tool has, such as an option of only some installations."""
+    """Leave out what concerns an option that only some installations have.
+
+    That is each `NAME = "${args.NAME}"` that neither tool has, and such entries of a pair's `condition` and `loses`.
+    """
     if isinstance(value, list):
         return [without_absent_options(each, tool, tables) for each in value]
     if not isinstance(value, dict):
         return value
     kept = {key: without_absent_options(each, tool, tables) for key, each in value.items()}
+    if isinstance(value.get("read"), str):  # a pair
+        for key in [key for key in ("condition", "loses") if isinstance(value.get(key), dict)]:
+            declared = _declared(tables[tool])
+            kept[key] = {name: each for name, each in value[key].items() if name.partition(".")[0] in declared}
     if _is_call(value) and isinstance(value.get("arguments"), dict):
         known = _declared(tables[tool]) | _declared(tables[value["tool"]])
         passed = value["arguments"].items()

@@ -4,23 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from typing import Final
 
 from execution.api._compare import own_result
 from execution.api.model import Result
 from execution.core._calls.preview_data import PreviewData
+from execution.text._plurals import list_first
+from execution.views.titles import shorten_title
 from server.intents.declared._planned_reads import present_name, with_other_object
 from server.intents.declared._watch import DeclaredWatch, object_name
-from server.intents.declared.expressions import Scope, condition_holds
+from server.intents.declared.expressions import Scope, condition_holds, evaluate
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import Declaration, WarningTable
 
 Preview = Callable[[DeclaredContext], Awaitable[Result | bool]]
+_NAMES_MAX: Final = 12
+_NAME_CHARS_MAX: Final = 60
 
 
 async def with_warnings(declaration: Declaration, preview: Preview | None, ctx: DeclaredContext) -> Result | bool:
     """Return the result of the preview, with the warnings that apply."""
     scope = _present_scope(declaration, ctx)  # before the preview records this call's own effect
-    warnings = [entry.message for entry in declaration.warn if await _applies(declaration, entry, ctx, scope)]
+    messages = [await _message(declaration, entry, ctx, scope) for entry in declaration.warn]
+    warnings = list(filter(None, messages))
     result = await preview(ctx) if preview else True
     if not (warnings and result):
         return result
@@ -38,10 +44,21 @@ def _present_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
     return with_other_object(scope, name, present) if present else scope
 
 
-async def _applies(declaration: Declaration, entry: WarningTable, ctx: DeclaredContext, scope: Scope) -> bool:
-    if entry.when is None:
-        return True
-    if not entry.is_remote:
-        return condition_holds(entry.when, scope)
-    response = await DeclaredWatch(declaration).call(entry, ctx, scope)
-    return response is None or condition_holds(entry.when, response.add_to_template_scope(scope))
+async def _message(declaration: Declaration, entry: WarningTable, ctx: DeclaredContext, scope: Scope) -> str:
+    """Return an empty string if the warning does not apply."""
+    if entry.read_when is not None and not condition_holds(entry.read_when, scope):
+        return ""
+    if entry.is_remote and (entry.when or entry.names):
+        response = await DeclaredWatch(declaration).call(entry, ctx, scope)
+        if response is None:  # nothing shows that the call is harmless
+            return entry.message
+        scope = response.add_to_template_scope(scope)
+    if entry.when is not None and not condition_holds(entry.when, scope):
+        return ""
+    names = evaluate(entry.names, scope) if entry.names else None
+    if not isinstance(names, list):
+        return entry.message
+    if not names:
+        return ""
+    distinct = [shorten_title(name, _NAME_CHARS_MAX) for name in dict.fromkeys(map(str, names))]
+    return f"{entry.message.removesuffix('.')}: {list_first(distinct, _NAMES_MAX)}."

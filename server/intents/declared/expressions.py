@@ -126,6 +126,10 @@ class _ExpressionFunctions(StateFunctions, UndoFunctions):
         found = re.search(pattern, text)
         return found[min(1, found.re.groups)] if found else None
 
+    @signature({"types": ["string"]}, {"types": ["string"]})
+    def _func_capture_all(self, text: str, pattern: str) -> list[str]:
+        return [found[min(1, found.re.groups)] for found in re.finditer(pattern, text)]
+
     @signature({"types": ["number"]}, {"types": ["number"]})
     def _func_fixed(self, value: float, places: int) -> str:
         return f"{Decimal(str(value)).quantize(Decimal(10) ** -places, ROUND_HALF_UP):f}"

@@ -373,6 +373,10 @@ class WarningTable(CallTable):
     """The condition under which the message is shown."""
     message: str = Field(min_length=1, max_length=1_000)
     """A text of up to 1,000 characters."""
+    read_when: str | None = None
+    """A condition on `args`. Other calls get neither the read nor the message."""
+    names: str | None = None
+    """An expression for a list of texts that follow the message. If the list is empty, there is no message."""
 
 
 class ChangesTable(DeclarationTable):

@@ -121,7 +121,9 @@ class DeclarationValidator:
             key = f"warn.{number}"
             if warning.is_remote:
                 self.check_call(key, warning, names, *self.declaration.steps[:1])
-            self.check_expressions(key, warning, ("when",), {**names, **(RESPONSE if warning.is_remote else {})})
+            self.check_expressions(key, warning, ("read_when",), names)
+            response = RESPONSE if warning.is_remote else {}
+            self.check_expressions(key, warning, ("when", "names"), {**names, **response})
 
     def state_names(self, *sides: str) -> dict[str, Any]:
         declaration = self.declaration
