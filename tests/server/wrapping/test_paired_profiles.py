@@ -1,4 +1,7 @@
-"""The profiles that consist of pairs. The tools and responses here are imitations, not those of the real servers."""
+"""The profiles that consist of pairs, on imitated tools and responses.
+
+test_atlassian.py and test_notion.py run the real servers, and test_github_profile.py imitates GitHub's.
+"""
 
 import json
 import re
@@ -16,6 +19,7 @@ from server.intents._profile_arguments import pairs_of
 from server.intents._profile_files import known_profiles
 from server.intents._profiles import ServerOrigin, matching_profile, unfit_profiles, with_profile
 from server.intents._wrapped.file import parse_wrapped_file
+from server.intents.declared.expressions import condition_holds
 
 PROFILES = {profile.name: profile for profile in known_profiles()}
 ISSUE = {"method": "update", "owner": "acme", "repo": "ops", "issue_number": 2}
@@ -36,6 +40,8 @@ def server_file(profile, also=(), without=()):
         for pair in pairs_of(keys):
             writes[tool] |= {name.partition(".")[0] for name in pair.get("fields", ())}
             reads.setdefault(pair["read"], set()).update(pair["arguments"])
+        for warning in (each for each in keys.get("warn", ()) if "tool" in each):
+            reads.setdefault(warning["tool"], set()).update(warning["arguments"])
     tables = {
         table_name(tool): {
             "tool": tool,
@@ -121,3 +127,15 @@ def test_only_the_named_server_gets_part_of_a_profile():
     (note,) = unfit_profiles(text, known_profiles(), origin("github-mcp-server"))
     assert "get_label" in note
     assert matching_profile(text, known_profiles(), origin("another-server")) is None
+
+
+def test_a_warning_whose_read_is_missing_is_shown_for_the_calls_that_need_it():
+    profile = PROFILES["atlassian"]
+    text, notes = with_profile(server_file(profile, without=("jira_search_fields",)), profile)
+    table = tomllib.loads(text)["tools"]["jira_update_issue"]
+    (warning,) = table["warn"]
+    assert "pair" in table
+    assert "tool" not in warning
+    assert "jira_search_fields" in " ".join(notes)
+    calls = [{"fields": json.dumps({name: "New"})} for name in ("summary", "customfield_10020")]
+    assert [condition_holds(warning["when"], {"args": each}) for each in calls] == [False, True]
