@@ -49,6 +49,10 @@ class PreviewData:
     follows_earlier_calls: bool | None = _stored_as(names.FOLLOWS_FIELD)
     is_unseen: bool | None = _stored_as(names.UNSEEN_FIELD)
 
+    # From a pair
+    guard_terms: Mapping[str, Any] | None = _stored_as(names.GUARD_FIELD)
+    name_digest: str | None = _stored_as(names.NAME_FIELD)
+
     # From a connector
     facts_json: str | None = _stored_as(names.FACTS_FIELD)
     state_json: str | None = _stored_as(names.APPROVED_FIELD)

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final
 
-from execution.core._calls.check_fields import GUARD_FIELD
+from execution.core._calls.preview_data import PreviewData
 
 _OUTDATED_RESULT: Final = ContextVar[Mapping[str, Any] | None]("outdated_result", default=None)
 
@@ -33,4 +33,5 @@ def waived_result() -> Mapping[str, Any] | None:
 
 def can_be_waived(result: Mapping[str, Any]) -> bool:
     """Whether a check guards a whole object, whose fields may change by themselves."""
-    return bool(result.get(GUARD_FIELD, {}).get("is_whole"))
+    terms = PreviewData.of(result).guard_terms
+    return terms is not None and bool(terms["is_whole"])

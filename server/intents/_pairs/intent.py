@@ -21,7 +21,7 @@ from execution.api.model import Check, Compensation, Intent, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import Place
 from execution.core._calls.attachments import SEALED, opened_receipt, seal_receipt
-from execution.core._calls.check_fields import NAME_FIELD, STATE_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
@@ -104,7 +104,7 @@ def _replaces_deleted_object(state: ObjectState, ctx: AnyContext, after: Reading
         return False
     if after is not None and after[CURRENT].is_absent:
         return True
-    signed_name = ctx.results[CHANGED].data.get(NAME_FIELD)
+    signed_name = PreviewData.of(ctx.results[CHANGED].data).name_digest
     return signed_name is not None and signed_name != state.readings()[NAME].digest
 
 
@@ -154,7 +154,7 @@ class _PairedBinding(WatchedBinding):
             return context
         planned = await ports.journal.read(partial(planned_results, root_id=context.root_id))
         result = planned.get(self.gate_name(CHANGED))
-        if result is None or STATE_FIELD not in result.data:
+        if result is None or PreviewData.of(result.data).state_digest is None:
             return context
         return replace(context, receipts={**context.receipts, PLANNED.upper(): result})
 

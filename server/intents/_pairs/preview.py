@@ -6,30 +6,22 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
+from execution.api._change_results import stored_changes
 from execution.api._compare import describe_object, describe_write, own_result
 from execution.api._watch import for_journal
-from execution.api._write_guard import state_field
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import (
-    ADVISORY_FIELD,
-    DIFFERENCE_FIELD,
-    FOLLOWS_FIELD,
-    GUARD_FIELD,
-    KEPT_FIELD,
-    STATE_FIELD,
-    WARNING_FIELD,
-)
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import CURRENT, Reading
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import Unprepared
 from execution.engine._rollback_promises import NOT_READ
 from execution.text._plurals import plural
-from execution.views.titles import TITLE_FIELD, shorten_title
+from execution.views.titles import shorten_title
 from server.intents._pairs import wording
 from server.intents._pairs.call import BODY, PairedCall
 from server.intents._pairs.guard import value_digest
@@ -39,9 +31,8 @@ from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.responses import FAILED, NotShown
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PLANNED, PairWatch, not_readable
-from server.intents.declared._declared_changes import changes_field
 from server.intents.declared._fields.references import plain_name, title_of, values_at
-from server.intents.declared._outlook import outlook_field
+from server.intents.declared._outlook import outlook_json
 from server.intents.declared._partial_lists import PartialList
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.operations import DeclaredContext
@@ -60,15 +51,13 @@ async def preview_call(watch: PairWatch, inverse: PairInverse, ctx: DeclaredCont
         return True
     signed = ctx.results.get(ctx.step) or ctx.results.get(PLANNED)
     if signed is None:
-        return own_result(ctx, await _first_preview(watch, inverse, call, ctx))
-    if STATE_FIELD not in signed.data:  # it has no diff that could be outdated
+        return own_result(ctx, (await _first_preview(watch, inverse, call, ctx)).stored())
+    if PreviewData.of(signed.data).state_digest is None:  # it has no diff that could be outdated
         return own_result(ctx, signed.data)
-    return own_result(ctx, await _later_preview(watch, inverse, call, ctx))
+    return own_result(ctx, (await _later_preview(watch, inverse, call, ctx)).stored())
 
 
-async def _later_preview(
-    watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext
-) -> dict[str, Any]:
+async def _later_preview(watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext) -> PreviewData:
     """Preview a call again, under the terms that were signed. Raises Unprepared."""
     projection = active_projection()
     is_plan_starting = projection is not None and projection.stage == "start"
@@ -85,9 +74,7 @@ async def _later_preview(
     return _describe(state, page, inverse, ctx)
 
 
-async def _first_preview(
-    watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext
-) -> dict[str, Any]:
+async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext) -> PreviewData:
     try:
         async with asyncio.timeout(PAGE_READ_S):
             state, page = await watch.fetch(call, ctx)
@@ -106,9 +93,7 @@ async def _first_preview(
     return _describe(state.under(first_terms(state, second, ctx)), page, inverse, ctx)
 
 
-def _describe(
-    state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext
-) -> dict[str, Any]:
+def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
     call = state.call
     pair = call.pair
     may_be_new = pair.is_guarded and (pair.absent or call.method == "PUT")
@@ -117,33 +102,36 @@ def _describe(
     if pair.action == "count":
         return _count(state, ctx)
     if not pair.is_guarded:
-        return _title(state) | _named(state, ctx)
-    return _title(state) | _guarded(state, page, inverse, ctx)
+        return _named(state, ctx)
+    return _guarded(state, page, inverse, ctx)
 
 
-def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> dict[str, Any]:
+def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
     problem = f"Remit could not read the {call.pair.noun}, because {reason}"
     if call.pair.is_guarded:
         return _unguarded(call, ctx, problem)
     unknown = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
-    return dict(changes_field(ctx, ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED))))
+    return PreviewData(changes_json=_as_json(ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED)), ctx))
 
 
-def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str) -> dict[str, Any]:
-    """Whoever signed a rule for a confirmed pair has counted on its undo, so a warning then asks for a person."""
+def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str) -> PreviewData:
     text = f"{problem}. Whatever the call replaces or deletes is not shown or saved. {_UNGUARDED}"
-    is_confirmed = call.pair.confirmed
-    change = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN, caution="" if is_confirmed else text)
-    return {
-        ADVISORY_FIELD: True,
-        DIFFERENCE_FIELD: f"{problem}.",  # explains why a plan stops here, if its page had a diff
-        **({WARNING_FIELD: f"{text}."} if is_confirmed else {}),
-        **outlook_field(UndoOutlook(kind="final", note=NOT_READ)),
-        **changes_field(ctx, ChangeList((change,))),
-    }
+    change = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
+    warning = None
+    if call.pair.confirmed:  # whoever signed a rule for it has counted on its undo, so this asks for a person
+        warning = f"{text}."
+    else:
+        change = replace(change, caution=text)
+    return PreviewData(
+        is_advisory=True,
+        difference=f"{problem}.",  # explains why a plan stops here, if its page had a diff
+        warning=warning,
+        outlook_json=outlook_json(UndoOutlook(kind="final", note=NOT_READ)),
+        changes_json=_as_json(ChangeList((change,)), ctx),
+    )
 
 
-def _count(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
+def _count(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
     call = state.call
     count = next(iter(values_at(state.item, ("count", "total"))), state.item)
     if type(count) is not int or count < 0:
@@ -154,43 +142,32 @@ def _count(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
     action = _action_words(call)
     with suppress(BadValue):
         action = render_text(call.tool.declaration.title or "", {"args": call.given}) or action
-    title = shorten_title(f"{action}: the filter matches {matched}")
-    return {TITLE_FIELD: title, **changes_field(ctx, ChangeList((change,), notes=(note,)))}
+    return PreviewData(
+        title=shorten_title(f"{action}: the filter matches {matched}"),
+        changes_json=_as_json(ChangeList((change,), notes=(note,)), ctx),
+    )
 
 
-def _named(state: ObjectState, ctx: DeclaredContext) -> dict[str, Any]:
+def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
     """The object is not shown, but the call must still reach the one that the page names."""
     named = Change(kind=state.call.pair.noun, name=state.name, action=ChangeAction.UNKNOWN)
     notes = (*wording.declared_values(state), _ONLY_NAMED)
     values = dict(state.guarded_with_name)
     if follows_other_calls(state):  # one of them may rename it
         values.pop(NAME_LABEL, None)
-    data: dict[str, Any] = {GUARD_FIELD: state.call.terms.to_document()}
-    if values:
-        data[KEPT_FIELD] = " ".join(value_digest(label, value) for label, value in sorted(values.items()))
-    return data | changes_field(ctx, ChangeList((named,), notes=notes))
+    digests = [value_digest(label, value) for label, value in sorted(values.items())]
+    return PreviewData(
+        title=_title(state),
+        guard_terms=state.call.terms.to_document(),
+        kept_digests=" ".join(digests) or None,
+        changes_json=_as_json(ChangeList((named,), notes=notes), ctx),
+    )
 
 
-def _guarded(
-    state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext
-) -> dict[str, Any]:
+def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
     readings = state.readings()
     reading = readings[CURRENT]
     earlier = after_earlier_calls(state, ctx.place)
-    data: dict[str, Any] = {STATE_FIELD: reading.digest, KEPT_FIELD: _field_digests(state, earlier.loose)}
-    if not state.call.terms.is_former:
-        data[GUARD_FIELD] = state.call.terms.to_document()
-        data[state_field(NAME)] = readings[NAME].digest
-    data |= _shown_values(state, earlier, reading, ctx)
-    warnings = _new_warnings(state, ctx)
-    if page is not None:
-        warnings.insert(0, page.warning)
-    if warnings:
-        data[WARNING_FIELD] = " ".join([data.get(WARNING_FIELD, ""), *warnings]).lstrip()
-    if earlier.may_interfere:
-        data[FOLLOWS_FIELD] = True
-    is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
-    data |= outlook_field(inverse.outlook(state) if is_saved else UndoOutlook(kind="final"))
     change = Change(
         kind=state.call.pair.noun,
         name=state.name,
@@ -198,22 +175,36 @@ def _guarded(
         caution="; ".join(wording.cautions(state, earlier)),
     )
     changes = ChangeList((change,), is_complete=page is None, notes=tuple(wording.notes(state, earlier)))
-    return data | changes_field(ctx, changes)
+    is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
+    preview = replace(
+        _shown_values(state, earlier, reading, ctx),
+        title=_title(state),
+        state_digest=reading.digest,
+        kept_digests=_field_digests(state, earlier.loose),
+        follows_earlier_calls=earlier.may_interfere or None,
+        outlook_json=outlook_json(inverse.outlook(state) if is_saved else UndoOutlook(kind="final")),
+        changes_json=_as_json(changes, ctx),
+    )
+    if page is not None:
+        preview = preview.with_warning(page.warning)
+    # A plan asks again at a warning, so the approval of an earlier release's page must not meet a new one.
+    if state.call.terms.is_former:
+        return preview
+    for warning in wording.warnings(state):
+        preview = preview.with_warning(mask_secrets(warning, secrets_of(ctx.settings)))
+    return replace(preview, guard_terms=state.call.terms.to_document(), name_digest=readings[NAME].digest)
 
 
-def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> dict[str, str]:
+def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> PreviewData:
     before = state.for_diff(earlier.before)
     if state.is_part:
-        return describe_object(ctx, before)
+        return PreviewData.of(describe_object(ctx, before))
     item = replace(reading, value=reading.value and reading.value["item"])
-    return describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True)
+    return PreviewData.of(describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True))
 
 
-def _new_warnings(state: ObjectState, ctx: DeclaredContext) -> list[str]:
-    """A plan asks again at a warning, so the approval of an earlier release's page must not meet a new one."""
-    if state.call.terms.is_former:
-        return []
-    return [mask_secrets(each, secrets_of(ctx.settings)) for each in wording.warnings(state)]
+def _as_json(changes: ChangeList, ctx: DeclaredContext) -> str:
+    return stored_changes(changes, secrets_of(ctx.settings))
 
 
 def _field_digests(state: ObjectState, loose: Collection[str]) -> str:
@@ -228,11 +219,11 @@ def _action(state: ObjectState, earlier: EarlierCalls) -> ChangeAction:
     return ChangeAction.CHANGE if earlier.before or state.is_part else ChangeAction.CREATE
 
 
-def _title(state: ObjectState) -> dict[str, str]:
+def _title(state: ObjectState) -> str | None:
     """A tool's own title stays. That of an API's operation ends with its path, which the name replaces."""
     call = state.call
     if not state.name or (call.tool.declaration.title and not call.method):
-        return {}
+        return None
     action = _action_words(call)
     noun = call.pair.noun
     is_implied = noun == "object" or (call.pair.is_guarded and plain_name(noun) in plain_name(action))
@@ -240,7 +231,7 @@ def _title(state: ObjectState) -> dict[str, str]:
     if not call.pair.is_guarded and (own := title_of(call.given) or title_of(call.given.get(BODY))):
         subject = f"“{own}” in {subject}"
     labels = "".join(f" ({system.label})" for system in call.tool.declaration.systems.values() if system.label)
-    return {TITLE_FIELD: shorten_title(f"{action}: {subject}{labels}")}
+    return shorten_title(f"{action}: {subject}{labels}")
 
 
 def _action_words(call: PairedCall) -> str:

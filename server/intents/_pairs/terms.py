@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
-from execution.core._calls.check_fields import GUARD_FIELD, KEPT_FIELD
+from execution.core._calls.preview_data import PreviewData
 
 UNGUARDED_MAX: Final = 20
 """The page must name each field that is not guarded. If more have changed, all stay guarded."""
@@ -41,8 +41,8 @@ class Terms:
     @staticmethod
     def signed_in(result: Mapping[str, Any]) -> Terms:
         """Return the terms in the result of a check."""
-        digests = frozenset(result.get(KEPT_FIELD, "").split())
-        return Terms.from_document(result.get(GUARD_FIELD), digests)
+        preview = PreviewData.of(result)
+        return Terms.from_document(preview.guard_terms, frozenset((preview.kept_digests or "").split()))
 
     @staticmethod
     def from_document(document: Mapping[str, Any] | None, digests: frozenset[str] = frozenset()) -> Terms:

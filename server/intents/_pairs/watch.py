@@ -11,7 +11,7 @@ from typing import Any, Final
 from _remit.progress import report_progress
 from adapters.upstream.responses import CallResponse
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.check_fields import STATE_FIELD
+from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
@@ -111,7 +111,7 @@ class PairWatch:
         signed = ctx.results.get(CHANGED)
         if call is None or not call.pair.is_guarded:
             return None
-        if signed is not None and STATE_FIELD not in signed.data:
+        if signed is not None and PreviewData.of(signed.data).state_digest is None:
             return None
         fetch = self.fetch_patiently if is_patient else self.fetch
         try:

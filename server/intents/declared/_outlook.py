@@ -20,9 +20,14 @@ from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import Declaration
 
 
+def outlook_json(outlook: UndoOutlook) -> str:
+    """Return the outlook as it is signed."""
+    return canonical(asdict(outlook))
+
+
 def outlook_field(outlook: UndoOutlook) -> dict[str, Any]:
     """Return the outlook as a field of a check's result."""
-    return PreviewData(outlook_json=canonical(asdict(outlook))).stored()
+    return PreviewData(outlook_json=outlook_json(outlook)).stored()
 
 
 CHANGES_NOTHING: Final = outlook_field(UndoOutlook(kind="stays", note="It changes nothing."))
