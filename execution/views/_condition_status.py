@@ -11,6 +11,7 @@ from execution.core._plans.groups import is_group
 from execution.core.command import SagaState
 from execution.proposal import CommandView
 from execution.store._fleet import conditions
+from execution.store._fleet.conditions import ConditionReport
 from execution.store.connection import Connection
 from execution.views._conditions import Condition, reported_as
 from execution.views.messages import outage_sentences
@@ -26,7 +27,7 @@ def with_condition(conn: Connection, view: CommandView, saga: SagaState, catalog
     before = view.waiting_for
     assert before is not None and before.system is not None
     systems = systems_of_plan(saga.root) if is_group(saga.root) else [before.system]
-    reports = (conditions.find(conn, *reported_as(catalog, system)) for system in systems)
+    reports = (_outage_report(conn, *reported_as(catalog, system)) for system in systems)
     if report := next(filter(None, reports), None):
         condition = Condition.from_report(report)
         what = describe_wait(condition.name, condition.code, condition.since_ms, before.next_try_ms)
@@ -48,6 +49,14 @@ def with_condition(conn: Connection, view: CommandView, saga: SagaState, catalog
         answers=replace(view.answers, human=f"{condition.who}: {condition.headline}"),
         next_action="tell_user",
     )
+
+
+def _outage_report(conn: Connection, system: str, place: str) -> ConditionReport | None:
+    """Return what the system's check has found, or else what a background job knows about its outage."""
+    if report := conditions.find(conn, system, place):
+        return report
+    others = (each for each in conditions.load_all(conn) if (each.system, each.place) == (system, place))
+    return next((each for each in others if not Condition.from_report(each).is_usable), None)
 
 
 def as_given_up(view: CommandView) -> CommandView:

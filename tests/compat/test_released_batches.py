@@ -50,6 +50,7 @@ SAMPLE = {
     ("01bb27b3", "update", "deletion"): "pg",
     ("5bc3106b", "update", "deletion"): "mariadb",
     ("5bc3106b", "deletion", "update"): "pg",
+    ("0da69a13", "deletion", "update"): "mysql",
 }
 """The database on which CI runs each history: a release, its paused change and its waiting one."""
 CASES = [

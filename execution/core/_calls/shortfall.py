@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.batches import runs_in_batches
@@ -41,7 +42,7 @@ def shortfall_of(saga: SagaState) -> Shortfall | None:
     """Return what the command's result says that it has left out, if anything."""
     receipts = (row.receipt for row in saga.members if row.effect_class is EffectClass.PIVOT and row.receipt)
     for receipt in receipts:
-        data = full_receipt(saga, parse_receipt(receipt)).data
+        data: Mapping[str, Any] = full_receipt(saga, parse_receipt(receipt)).data
         if isinstance(fields := data.get(SHORTFALL), dict):
             return Shortfall(**fields)
         if data.get(_SKIPPED) and runs_in_batches(saga):  # releases up to 0.8.0 recorded only this count

@@ -142,6 +142,7 @@ class ConnectorClients(Clients):
             changes={entry_id: mask_secrets(text, secrets) for entry_id, text in result.changes.items()},
             obstacle=excerpt(result.obstacle, secrets),
             fix=excerpt(result.fix, secrets),
+            is_outage=bool(result.is_outage),
         )
 
     def _warnings(self, place: str, result: object) -> tuple[tuple[str, str], ...]:

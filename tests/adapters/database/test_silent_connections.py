@@ -168,11 +168,11 @@ async def test_an_operator_hears_of_rows_that_remit_cannot_free(db, tmp_path, mo
         proposed = await agent.propose(TOOL, arguments(INCREMENT))
         cut = cut_once_locked(db, is_outage=True, resets_client=True)
         await agent.desk.approve(proposed)
-        await status_saying(agent, proposed, "administrator")
+        await status_saying(agent, proposed, "unreachable")
         advice = await agent.follow()
         assert "may still be locked" in advice
         assert ("CALL mysql.rds_kill(" in advice) == db.is_mysql
-        waiting = await status_saying(agent, proposed, "administrator")
+        waiting = await status_saying(agent, proposed, "may still be locked")
         assert "unreachable" in waiting["say_to_user"]
         assert "a change" not in waiting["say_to_user"]
         (condition,) = await recorded_conditions(agent.installation)

@@ -9,6 +9,7 @@ from adapters._database.batches.choice import storage, watching
 from tests.adapters.database.batches.running import in_batches, propose
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, numbers
+from tests.support.conditions import shown_to_people
 from tests.support.connectors import connected, message
 from tests.support.database.batches import during_batch, operator
 from tests.support.database.batches import equal_batches as equal_batches
@@ -62,6 +63,9 @@ async def test_a_clean_up_that_deletes_nothing_says_so_and_can_be_finished(db, t
         assert first["say_to_user"].startswith('"A change" did not delete 40 of the 40 chosen rows.')
         assert "device.last_seen." in first["say_to_user"]
         assert 'ignore_changes_in: ["device.last_seen"]' in first["fix"]
+        inbox, alerts, _ = await shown_to_people(desk)
+        assert "did not delete 40 of the 40 chosen rows" in alerts["commands.failed"].lines[0]
+        assert "A change" in inbox
         again = await agent.propose(TOOL, in_batches(CLEAN_UP, 40))
         assert again["state"] == "AWAITING_APPROVAL"
 
