@@ -86,6 +86,7 @@ if TYPE_CHECKING:
     from execution.core.request import Prepared
     from execution.core.retry import RetryPolicy
     from execution.store._drivers.libpq import libpq_parameters
+    from execution.text._cut_text import is_cut_copy
 
 __all__ = [
     "CREDENTIAL_MASK",
@@ -151,6 +152,7 @@ __all__ = [
     "client_tls_context",
     "compare",
     "find_secrets",
+    "is_cut_copy",
     "is_secret_name",
     "judge_setting",
     "judge_values",
@@ -176,6 +178,7 @@ _MODULES = (
     "execution.api._secrecy",
     "execution.api._secrets.names",
     "execution.api._login_backoff",
+    "execution.text._cut_text",
     "_remit.files",
     "_remit.progress",
     "_remit.tls",

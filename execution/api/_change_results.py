@@ -11,6 +11,7 @@ from functools import cache
 from typing import Any, Final
 
 from execution.api._compare import DIFF_CHARS_MAX, own_result
+from execution.api._lossy_writes import lost_text_fields_of
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
@@ -18,6 +19,7 @@ from execution.core._calls.all_changes import pack
 from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue, field_json
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
+from execution.text._diff_limits import fit_diff
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible
 
@@ -47,12 +49,13 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
     data[CHANGES_FIELD] = stored_changes(replace(changes, all_count=all_count), secrets)
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
         data[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets))))
-    return own_result(ctx, {**data, **(fields or {})})
+    return own_result(ctx, {**data, **lost_text_fields_of(changes, secrets), **(fields or {})})
 
 
 def _digest(key: str, changes: ChangeList) -> str:
     """Digest the fields that release 0.4.0 had, because its waiting commands compare this value."""
-    listed = [{name: value for name, value in asdict(each).items() if name != "key"} for each in changes.changes]
+    added = ("key", "whole")
+    listed = [{name: value for name, value in asdict(each).items() if name not in added} for each in changes.changes]
     whole = {"changes": listed, "is_complete": changes.is_complete, "notes": changes.notes, "target": changes.target}
     return hashlib.sha256(json.dumps([key, whole], sort_keys=True, default=str).encode()).hexdigest()
 
@@ -111,7 +114,7 @@ def _diff(changes: ChangeList, secrets: Collection[str]) -> str:
     room = DIFF_CHARS_MAX
     for change in changes.changes[:LISTED_CHANGES_MAX]:
         limit = room if len(changes.changes) == 1 else _CHANGE_DIFF_CHARS_MAX
-        part = _cut("\n".join(_change_lines(change, secrets)), limit)
+        part = fit_diff("\n".join(_change_lines(change, secrets)), limit)
         if parts and len(part) > room:
             break
         parts.append(part)
@@ -121,13 +124,6 @@ def _diff(changes: ChangeList, secrets: Collection[str]) -> str:
         rest[f"{change.action} {_one_line(change.kind, secrets)}"] += change.count
     parts += [f"… {count:,} more not shown: {what}" for what, count in rest.items()]
     return "\n".join(["--- current", "+++ proposed", *parts]) if parts else "(no difference)"
-
-
-def _cut(text: str, chars_max: int) -> str:
-    if len(text) <= chars_max:
-        return text
-    kept = text[:chars_max].rpartition("\n")[0]
-    return f"{kept}\n… {len(text) - len(kept)} more characters of this diff are not shown"
 
 
 def _change_lines(change: Change, secrets: Collection[str]) -> Iterator[str]:

@@ -9,15 +9,17 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
+from execution.api._lossy_writes import lost_text_fields, refuse_cut_text, refuse_mask
 from execution.api._watch import for_journal
 from execution.api.model import Context, Result
-from execution.api.redaction import contains_secret, mask_both, masks_in, never_saved, secrets_of
+from execution.api.redaction import contains_secret, mask_both, never_saved, secrets_of
 from execution.core._calls.check_fields import DIFF_FIELD as DIFF_FIELD
 from execution.core._calls.check_fields import FORMER_DIFF_FIELD, WARNING_FIELD
 from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
-from execution.core._calls.refusals import MASK_WRITTEN_BACK, NOT_UTF8
+from execution.core._calls.refusals import NOT_UTF8
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
 from execution.text._changed_lines import change_digest
+from execution.text._diff_limits import cut_diff, fit_diff
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 
 DIFF_CHARS_MAX: Final = 65_536
@@ -35,7 +37,8 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     """Return this from a check to show the approver a diff. The check fails if `current` changes before the write.
 
     If `current` contains one of the intent's secrets or a replacement character (U+FFFD), the approver is warned and
-    no rule approves. The check fails if `proposed` writes a mask or such a character back.
+    no rule approves. The check fails if `proposed` writes back a mask, such a character, or a text that a read has
+    shortened.
 
     Args:
         ctx: The check's context. The intent's secrets are removed from the diff.
@@ -50,6 +53,7 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
     reading = reading if reading.missing else Reading.of(before)
     require_safe_write(ctx, reading, _as_diffable_text(proposed))
+    refuse_cut_text(current, proposed)
     digest = hashlib.sha256(json.dumps([ctx.key, current is None, before]).encode()).hexdigest()
     secrets = secrets_of(ctx.settings)
     label = "current (missing or unreadable)"
@@ -61,6 +65,7 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
         if signed.data in (former, {**former, WARNING_FIELD: former_warning}):
             return own_result(ctx, signed.data)
     data = {**_shown_fields(ctx, current, proposed, label), "digest": digest}
+    data |= lost_text_fields(current, proposed, secrets)
     if warning := _warning(secrets, reading, is_saved=False):
         return own_result(ctx, {**({} if unreadable else data), WARNING_FIELD: warning})
     return own_result(ctx, data)
@@ -73,7 +78,7 @@ def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, lab
     signed = ctx.results.get(ctx.step)
     if signed is not None and signed.data.get(DIFF_FIELD) == former and FORMER_DIFF_FIELD not in signed.data:
         return {DIFF_FIELD: former}
-    fields = {DIFF_FIELD: _diff(secrets, current, proposed, label)}
+    fields = {DIFF_FIELD: fit_diff(_diff(secrets, current, proposed, label), DIFF_CHARS_MAX)}
     if proposed is None:
         fields |= _deleted_copy(ctx, current)
     if fields != {DIFF_FIELD: former}:
@@ -84,7 +89,7 @@ def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, lab
 def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     """Return only the diff, for two values that are known to be exact."""
     sides = (secrets_of(ctx.settings), current, proposed, "current (does not exist)")
-    diff = _diff(*sides)
+    diff = cut_diff(_diff(*sides), DIFF_CHARS_MAX)
     signed = ctx.results[ctx.step].data.get(DIFF_FIELD, diff) if ctx.step in ctx.results else diff
     if signed != diff and signed == _former_diff(*sides):  # an earlier release previewed this command
         diff = signed
@@ -98,15 +103,18 @@ def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
 
 def describe_write(
     ctx: Context[Any, Any], reading: Reading, sides: tuple[Any, Any] | None, *, is_saved: bool
-) -> dict[str, str]:
+) -> dict[str, Any]:
     """Return the diff of an exact reading, and the warning if the write may destroy something unseen or unsaved.
 
     sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
+    Raises Unprepared if the write stores a text that a read has shortened.
     """
-    data = {}
+    data: dict[str, Any] = {}
     secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
-        data[DIFF_FIELD] = _diff(secrets, *sides, "current (does not exist)")
+        refuse_cut_text(*sides)
+        data[DIFF_FIELD] = fit_diff(_diff(secrets, *sides, "current (does not exist)"), DIFF_CHARS_MAX)
+        data |= lost_text_fields(*sides, secrets)
         if sides[1] is None:
             data |= _deleted_copy(ctx, reading.value)
     if warning := _warning(secrets, reading, is_saved=is_saved):
@@ -129,9 +137,7 @@ def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: objec
     is_lossy = reading.missing in (NOT_TEXT, MAYBE_NOT_TEXT)
     if is_lossy and (is_edit or REPLACEMENT_CHARACTER in _as_diffable_text(proposed)):
         raise Unprepared(FailureClass.BUSINESS, NOT_UTF8)
-    adds_mask = len(masks_in(proposed)) > len(masks_in(reading.value))
-    if adds_mask and contains_secret(reading.value, secrets_of(ctx.settings)):
-        raise Unprepared(FailureClass.BUSINESS, MASK_WRITTEN_BACK)
+    refuse_mask(reading.value, proposed, secrets_of(ctx.settings))
 
 
 def edit_digest(ctx: Context[Any, Any], current: object, proposed: object) -> str:
@@ -184,7 +190,7 @@ def _masked_value(value: object, masked_text: str) -> Any:
 def _former_diff(secrets: Collection[str], current: object, proposed: object, label_of_absent: str) -> str:
     """Return the diff of plain JSON, which releases up to 0.7.0 signed."""
     texts = mask_both(_as_diffable_text(current), _as_diffable_text(proposed), secrets)
-    return _diff_of_texts(texts, current, proposed, label_of_absent)
+    return cut_diff(_diff_of_texts(texts, current, proposed, label_of_absent), DIFF_CHARS_MAX)
 
 
 def _diff_of_texts(texts: tuple[str, str], current: object, proposed: object, label_of_absent: str) -> str:
@@ -192,9 +198,6 @@ def _diff_of_texts(texts: tuple[str, str], current: object, proposed: object, la
     diff = "\n".join(
         unified_diff(old, new, (label_of_absent if current is None else "current", "proposed"), whole=True)
     )
-    if len(diff) > DIFF_CHARS_MAX:
-        kept = diff[:DIFF_CHARS_MAX].rpartition("\n")[0]
-        diff = f"{kept}\n… {len(diff) - len(kept)} more characters of this diff are not shown"
     return diff or ("(no difference)" if current == proposed else "(the values differ in a way that cannot be shown)")
 
 

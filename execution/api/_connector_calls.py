@@ -34,6 +34,7 @@ from execution.api._connector import (
 )
 from execution.api._connector_memos import memo_of, pack_memo, result_in_plan
 from execution.api._excerpts import excerpt
+from execution.api._lossy_writes import refuse_lossy_changes, unchecked_mask_warning
 from execution.api._partial_writes import as_completed, partial_receipt, run_completion
 from execution.api._restored_calls import has_only_placeholders
 from execution.api._saved_secrets import encrypted
@@ -279,6 +280,8 @@ class ConnectorBinding(BoundIntent):
             if preview.in_batches and (context.is_in_plan or active_projection() is not None):
                 raise Unprepared(FailureClass.BUSINESS, BATCHES_IN_PLAN, message=BATCHES_IN_PLAN_MESSAGE)
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
+                if self.operation is self.write:  # an undo restores values that Remit has saved whole
+                    refuse_lossy_changes(preview.changes, call.args.model_dump(), secrets_of(call.settings))
                 if not for_page:
                     # Only a page needs the list of all changes, which takes long to mask and compress.
                     preview = replace(preview, changes=replace(preview.changes, all_changes=()))
@@ -317,8 +320,8 @@ class ConnectorBinding(BoundIntent):
             fields[MEMO_FIELD] = pack_memo(preview.memo, secrets)
         if preview.difference:
             fields[DIFFERENCE_FIELD] = mask_secrets(preview.difference, secrets)
-        if preview.warning:
-            fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
+        if warning := self._warning(call, preview):
+            fields[WARNING_FIELD] = mask_secrets(warning, secrets)
         if preview.in_batches:
             fields[BATCHES_FIELD] = True
         if preview.is_provisional:
@@ -335,6 +338,11 @@ class ConnectorBinding(BoundIntent):
             fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable", note=note)))
         changes = replace(changes, target=self.connector.target(call.settings))
         return show_changes(call, changes, fields=fields)
+
+    def _warning(self, call: Call[Any, Any], preview: Preview) -> str:
+        if self.operation is not self.write:
+            return preview.warning
+        return f"{preview.warning} {unchecked_mask_warning(preview.changes, call.args.model_dump())}".strip()
 
     async def prepare(
         self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext

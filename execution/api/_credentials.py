@@ -11,8 +11,8 @@ from operator import eq
 from typing import Final
 
 from execution.api._secrets.key_files import Span, credential_spans
+from execution.core._calls.placeholders import CREDENTIAL_MASK as CREDENTIAL_MASK
 
-CREDENTIAL_MASK: Final = "[redacted:credential]"
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 
 _LONG_TEXT_CHARS: Final = 32_768

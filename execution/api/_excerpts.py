@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar, cast
 
 from execution.api.redaction import contains_secret, mask_secrets, without_credentials
 from execution.core._calls.media import MEDIA_BYTES_MAX, Block, ToolOutput, join_media, split_media
+from execution.core._calls.placeholders import ATTACHMENT_MASK
 from execution.core.outcomes import ExplainedOutcome
 from execution.ports._reads import RESULT_BYTES_MAX
 
@@ -56,7 +57,7 @@ def safe_media(media: list[Block], secrets: Collection[str]) -> list[Block]:
         if len(text) > room:
             kept.append({"type": "text", "text": f"[withheld: attachments exceed {MEDIA_BYTES_MAX} bytes]"})
         elif contains_secret(block, secrets):
-            kept.append({"type": "text", "text": "[withheld: the attachment contains a secret]"})
+            kept.append({"type": "text", "text": ATTACHMENT_MASK})
         else:
             kept.append(json.loads(text))
             room -= len(text)

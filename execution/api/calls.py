@@ -34,6 +34,7 @@ from execution.core._calls.check_fields import CONTEXT_FIELD
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
 from execution.core._calls.undo import KEY_UNAVAILABLE
+from execution.core._plans.same_finding import is_same_result
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
 from execution.core.identity import BusinessKey, marker
@@ -265,7 +266,7 @@ class BoundIntent:
                 explanation = explanation_fields(finding)
                 raise Unprepared(FailureClass.TRANSIENT, finding.code, finding.retry_after_s, **explanation)
             # The approval was given for the recorded result, so passing with another result is not enough.
-            if finding != context.receipts.get(self.gate_name(check.name), ()):
+            if not _is_as_approved(finding, context.receipts.get(self.gate_name(check.name))):
                 raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED if _shows_switch(finding) else check.name)
         request = await self._prepare_request(operation, ctx, context, ports)
         request = self.hooks.write(ctx, request)
@@ -433,6 +434,12 @@ class BoundIntent:
                 message=excerpt(error.message, secrets),
                 system_code=safe_code(error.system_code, secrets),
             ) from None
+
+
+def _is_as_approved(finding: tuple[CheckFinding, ...] | Receipt, approved: Receipt | None) -> bool:
+    if approved is None:
+        return finding == ()
+    return isinstance(finding, Receipt) and is_same_result(approved, finding)
 
 
 def require_values(context: command.StepContext) -> None:

@@ -23,12 +23,12 @@ from execution.api._credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
 from execution.api._credentials import contains_credential, find_secrets, mask_credentials, mask_keys, mask_new_text
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
+from execution.core._calls.placeholders import MASK as MASK
+from execution.core._calls.placeholders import MASKS, WITHHELD
 from execution.core.outcomes import Receipt, Unprepared
 
 T = TypeVar("T")
 REDACTED: Final = "code_redacted"
-MASK: Final = "[redacted]"
-_WITHHELD: Final = "[withheld: the text contains a secret]"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
 _INNER_SECRET: Final = re.compile(
@@ -56,6 +56,11 @@ class _SecretsAndKeys(_SecretsAndPatterns):
 def never_saved(secrets: Collection[str]) -> Collection[str]:
     """Return the secrets that are not stored even for an undo. A password in a file is, or no edit could be undone."""
     return _SecretsAndKeys(secrets) if isinstance(secrets, _SecretsAndPatterns) else secrets
+
+
+def with_secret_patterns(secrets: Collection[str]) -> Collection[str]:
+    """Return the same secrets for a tool that also masks credentials by their form."""
+    return _SecretsAndPatterns(secrets)
 
 
 def with_credential_masking(settings: Any) -> Any:
@@ -100,7 +105,7 @@ def contains_secret(value: object, secrets: Collection[str]) -> bool:
 
 def masks_in(value: object) -> list[str]:
     """Return each occurrence of one of Remit's masks in a value."""
-    return re.findall("|".join(map(re.escape, (MASK, CREDENTIAL_MASK, _WITHHELD))), _as_text(value))
+    return re.findall("|".join(map(re.escape, MASKS)), _as_text(value))
 
 
 def without_credentials(value: T, secrets: Collection[str]) -> T:
@@ -135,7 +140,7 @@ def mask_secrets(text: str, secrets: Collection[str]) -> str:
     forms, pattern = _forms_and_pattern(tuple(_all_secrets(secrets)))
     text = without_credentials(text, secrets)
     masked = re.sub(pattern, MASK, text, flags=re.IGNORECASE) if _may_contain(text, forms) else text
-    return _WITHHELD if _contains_known_secret(masked, secrets) else masked
+    return WITHHELD if _contains_known_secret(masked, secrets) else masked
 
 
 @lru_cache(maxsize=16)

@@ -22,8 +22,9 @@ from typing import Final
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
-from execution.core._calls.check_fields import GUARD_FIELD, NAME_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import CUT_OFF_FIELD, GUARD_FIELD, NAME_FIELD, WARNING_FIELD
 from execution.core._calls.order import WriteOrder
+from execution.core._calls.placeholders import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
@@ -286,6 +287,12 @@ def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
     facts = subject.get("facts", {})
     if any(WARNING_FIELD in result["data"] for result in facts.values()):
         return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
+    if any(CUT_OFF_FIELD in result["data"] for result in facts.values()):
+        return "Approval rules do not apply to a write that ends a text where a read cuts it."
+    if unchecked_placeholder(
+        saga.root.command_type, subject.get("arguments"), (each["data"] for each in facts.values())
+    ):
+        return "Approval rules do not apply to arguments with a mask or a cut text that Remit cannot compare."
     return None
 
 

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import CHANGES_FIELD, CUT_OFF_FIELD, FACTS_FIELD, UNSEEN_FIELD, WARNING_FIELD
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,6 +78,8 @@ def preview_needs_person(subject: Mapping[str, Any]) -> str | None:
         return None
     if WARNING_FIELD in preview:
         return "the preview has a warning"
+    if CUT_OFF_FIELD in preview:
+        return "it ends a text where a read cuts it"
     if UNSEEN_FIELD in preview:
         return "the preview is provisional"
     if any(change.irreversible for change in ChangeList.from_json(preview[CHANGES_FIELD]).changes):

@@ -5,14 +5,55 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from execution.text._cut_text import unmarked_cut
+
 LOST_WORDS_MIN: Final = 10
 """Replacing a shorter text is an ordinary edit."""
 LOST_LINES_MIN: Final = 20
 """Removing this many lines is notable even in a long text."""
+_LOST_CHARS_MIN: Final = 1_000
+"""So is this many characters, not counting whitespace."""
+_SHORT_CHARS: Final = 200
+"""A field's text that becomes this much shorter is notable if that is a quarter of it."""
+_LINE_CHARS_MAX: Final = 200
+"""A count of longer lines says little about how much is lost."""
 
 
 def describe_loss(before: str, after: str) -> str:
     """Return, for example, `removes 38 of 40 lines`, or an empty string if most of the text is kept."""
+    if length := unmarked_cut(after, before):
+        return f"removes the last {len(before) - length:,} of {len(before):,} characters, where a read cuts the text"
+    lines = describe_lost_lines(before, after)
+    has_long_lines = len(before) > _LINE_CHARS_MAX * (before.count("\n") + 1)
+    is_nearly_emptied = 10 * len(after) < len(before)
+    if lines and (is_nearly_emptied or not has_long_lines):
+        return lines
+    if _is_much_shorter(before, after):
+        return f"removes {len(before) - len(after):,} of {len(before):,} characters"
+    return lines
+
+
+def describe_large_loss(before: str, after: str) -> str:
+    """Like `describe_loss` for any field of any object, where replacing a few sentences is an ordinary edit."""
+    if len(before) <= _SHORT_CHARS:
+        return ""
+    # Encoded data has no words that could be compared.
+    is_long_prose = len(before) >= _LOST_CHARS_MIN and " " in before
+    if is_long_prose or _is_much_shorter(before, after) or unmarked_cut(after, before):
+        return describe_loss(before, after)
+    return ""
+
+
+def _is_much_shorter(before: str, after: str) -> bool:
+    old_chars, new_chars = (sum(map(len, text.split())) for text in (before, after))
+    lost = old_chars - new_chars
+    if len(after) >= len(before):
+        return False
+    return lost >= _LOST_CHARS_MIN or (lost >= _SHORT_CHARS and 4 * lost >= old_chars)
+
+
+def describe_lost_lines(before: str, after: str) -> str:
+    """Like `describe_loss`, by lines and words alone. It suits passages, whose lengths say nothing about the text."""
     old_lines = _lines(before)
     new_lines = _lines(after)
     if old_lines and not new_lines:

@@ -15,6 +15,7 @@ from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.check_fields import DELETED_FIELD, UNSEEN_FIELD, WARNING_FIELD
 from execution.core._calls.member_order import ordered_arguments
+from execution.core._calls.placeholders import unchecked_placeholder
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import (
@@ -154,6 +155,8 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         if DIFF not in each.data and not has_only_own_fields(each.data)
     }
     losses = [str(each.data[WARNING_FIELD]) for each in receipts.values() if WARNING_FIELD in each.data]
+    if not call.undoes:
+        losses.append(unchecked_placeholder(call.intent, call.arguments, (each.data for each in receipts.values())))
     losses += [str(each.data["warning"]) for each in receipts.values() if call.undoes and "warning" in each.data]
     return replace(
         call,

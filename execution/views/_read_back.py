@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.check_fields import WARNING_FIELD
+from execution.core._calls.check_fields import CUT_OFF_FIELD, WARNING_FIELD
 from execution.core._calls.existing import steps_found_existing, was_already_there
 from execution.core._calls.read_back import (
     ALSO_LOST,
@@ -27,13 +27,21 @@ from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 from execution.proposal import CommandView, StatusMessage
 
+_CUT_OFF: Final = (
+    "A new text stops where a read cuts the stored one, so the rest would be lost. Unless the user wants that, "
+    "propose a change of only the passage that differs."
+)
+
 
 def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     """Give the agent the warnings that the approver gets, and let it correct a call that was refused for a loss."""
     if view.done:
         return replace(view, next_action="fix_input") if view.error_code in REFUSALS else view
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
-    warnings = (full_receipt(saga, parse_receipt(receipt)).data.get(WARNING_FIELD) for receipt in checks)
+    results = [full_receipt(saga, parse_receipt(receipt)).data for receipt in checks]
+    warnings = [data.get(WARNING_FIELD) for data in results]
+    if any(CUT_OFF_FIELD in data for data in results):
+        warnings.append(_CUT_OFF)
     return replace(view, warnings=(*map(str, filter(None, warnings)), *view.warnings))
 
 

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from execution.api._compare import DIFF_FIELD
 from execution.core._calls.attachments import AGENT_REASON
-from execution.core._calls.check_fields import CONTEXT_FIELD, OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import CONTEXT_FIELD, LOST_TEXT_FIELD, OUTLOOK_FIELD, WARNING_FIELD
 from execution.core._calls.member_order import MEMBER_ORDER
+from execution.core._calls.placeholders import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import wrapped_tool_name
@@ -23,6 +24,7 @@ from execution.core.command import Approval, SagaState
 from execution.core.states import State
 from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
+from execution.text._lost_text import describe_large_loss
 from execution.text.invisible_chars import escape_invisible
 from execution.views.titles import command_title, undeclared_warning
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
@@ -170,7 +172,14 @@ SAME_VALUES_HEADING: Final = "Same values as another request"
 ADDITIONS_HEADING: Final = _CAUTIONS["additions"]
 _CLAIMS_HEADING: Final = "Claims that readers do not see"
 _TAKE_OVER_HEADING: Final = "Overwrites content that Remit did not create"
-GRAVE_HEADINGS: Final = (LOSS_HEADING, _TAKE_OVER_HEADING, _CAUTIONS["visibility_change"], _CAUTIONS["losses"])
+LOST_TEXT_HEADING: Final = "Removes much of a text"
+GRAVE_HEADINGS: Final = (
+    LOSS_HEADING,
+    LOST_TEXT_HEADING,
+    _TAKE_OVER_HEADING,
+    _CAUTIONS["visibility_change"],
+    _CAUTIONS["losses"],
+)
 _ANNOUNCES_LOSS: Final = re.compile("lost for good|Remit does not save")
 """Warnings are signed as plain text, so only their words tell a loss from another risk."""
 _LISTED_DIFF_CHARS_MAX: Final = 2_000
@@ -367,6 +376,7 @@ class ApprovalScreen(RequestScreen):
                 _NOT_KEPT.get(name) or field_label(name) for name in changed
             ]
         found["May lack an editor's changes to an earlier draft"] = list(self.kept_drafts)
+        found[LOST_TEXT_HEADING] = list(self._describe_lost_text())
         found["Removed from the live article"] = [*self._describe_removals(), *self._removed_structured_data()]
         texts = {"content": self.proposed, **_flatten_fields(self.subject)}
         found["Long runs of whitespace (collapsed here, published as they are)"] = [
@@ -406,6 +416,18 @@ class ApprovalScreen(RequestScreen):
             claims = claim_warnings(self.proposed, title)
         others = [each for each in subject.get("warnings") or () if not each.startswith(CLAIM_WARNING)]
         return {_CAUTIONS["warnings"]: others, _CLAIMS_HEADING: list(claims)}
+
+    def _describe_lost_text(self) -> Iterator[str]:
+        """The content is compared as readers get it, because other markup for the same text is no loss."""
+        if self.live is None or undoes(self.saga.root):
+            return
+        texts = {name: self.live_and_proposed_text(name) for name in self.changes()}
+        if self.proposed:
+            before, after = ("\n".join(readable_lines(html)) for html in (self.live.content, self.proposed))
+            texts = {"content": (before, after), **texts}
+        for name, sides in texts.items():
+            if loss := describe_large_loss(*sides):
+                yield f"In the {field_label(name)}, it {loss}."
 
     def _removed_structured_data(self) -> list[str]:
         from execution.text._json_ld.documents import removed_types
@@ -499,7 +521,9 @@ class CustomApprovalScreen(RequestScreen):
     def possible_losses(self) -> list[str]:
         """Return the checks' warnings about what the write may destroy unseen."""
         warnings = (result["data"].get(WARNING_FIELD) for result in self.subject["facts"].values())
-        return [str(warning) for warning in warnings if warning]
+        results = (result["data"] for result in self.subject["facts"].values())
+        unchecked = unchecked_placeholder(self.saga.root.command_type, self.subject.get("arguments"), results)
+        return [str(warning) for warning in (*warnings, unchecked) if warning]
 
     def can_be_outdated(self) -> bool:
         """Whether it shows a diff that a worker can compare with the present value."""
@@ -521,7 +545,13 @@ class CustomApprovalScreen(RequestScreen):
         return missing_diff_note(self.arguments)
 
     def needs_individual_approval(self) -> bool:
-        return bool(self.cautions() or self.held_after) or sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
+        if self.cautions() or self.held_after or self.removes_much_text():
+            return True
+        return sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
+
+    def removes_much_text(self) -> bool:
+        """Whether a check has found that much of a text is removed."""
+        return any(LOST_TEXT_FIELD in result["data"] for result in self.subject["facts"].values())
 
     def blocks(self) -> list[ArgumentBlock]:
         """Return `sections` laid out for a screen that shows only this request."""

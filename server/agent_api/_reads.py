@@ -29,8 +29,8 @@ from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
 from execution.store.connection import Connection
 from execution.store.writer import Store
+from execution.text._pages import pages_of
 from server.agent_api._advice.setup import setup_advice
-from server.agent_api._read_pages import pages_of
 from server.agent_api.errors import KNOWN_CODES, GatewayRefused, Refusal, standard_refusal
 from server.agent_api.gateway import Gateway
 from server.agent_api.results import ReadResult

@@ -65,6 +65,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "again with query_command_status and use the new `edit.arguments`.",
         "text_not_found": "The `old` of a replacement is not in the post. Copy it from the post's content.",
         "text_ambiguous": "The `old` of a replacement matches several places, or two replacements overlap.",
+        "cut_text": "The text is only the part that a read showed. Change only the passage that differs.",
         "markup_broken": "The edit would break an HTML tag or a block. Correct `new`.",
         "not_editable": "Remit's WordPress account lacks a right, or readers would not see the change. Tell the user.",
         "nothing_to_change": "The edit changes nothing. Add `replacements`, `append` or a field with its new value.",

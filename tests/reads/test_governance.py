@@ -13,7 +13,7 @@ from capabilities._reads import READ_TYPE, split_reads
 from capabilities.errors import CredentialError
 from execution.ports._reads import ReadFailed
 from execution.store._reads import reads
-from server.agent_api._read_pages import PAGE_BYTES, pages_of
+from execution.text._pages import PAGE_BYTES, pages_of
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor
 

@@ -43,6 +43,7 @@ SLOW = (
     "tests/integration/test_benchmarks.py",
     "tests/integration/test_history_cost.py",
     "tests/integration/test_hostile_texts.py",
+    "tests/integration/test_lossy_reads.py",
     "tests/integration/test_new_previews.py",
     "tests/integration/test_processes.py",
     "tests/integration/test_request_ids.py",

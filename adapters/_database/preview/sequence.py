@@ -14,6 +14,7 @@ from adapters._database.connection.rounds import both, together
 from adapters._database.connection.savepoint import rolled_back
 from adapters._database.preview.announcements import announce
 from adapters._database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
+from adapters._database.preview.cut_values import refuse_cut_values
 from adapters._database.preview.independence import ROWS_MAX, independent_groups
 from adapters._database.preview.pinning import Pinning
 from adapters._database.preview.prediction import Effect, Mode, check_expressions
@@ -146,6 +147,7 @@ class StatementSequence:
 
     async def _add(self, effect: Effect) -> None:
         source = self._source
+        refuse_cut_values(source.dialect, effect)
         if self._settings.mask_credentials:
             refuse_computed_mask(source.dialect, effect.changes)
             remember_secrets(source.dialect, ((each, each.before) for each in effect.changes))

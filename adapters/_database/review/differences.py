@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
@@ -18,6 +20,9 @@ _LONG_CHARS: Final = 200
 _WORDS_MAX: Final = 3_000
 _CONTEXT_WORDS: Final = 5
 _PASSAGES_MAX: Final = 10
+_SAME_WORDS: Final = 2 * _CONTEXT_WORDS + 1
+SHOWN_CHARS_MAX: Final = 10_000
+_Passage = tuple[int, int, int, int]
 _ABSENT: Final = object()
 
 
@@ -52,12 +57,20 @@ def json_difference(name: str, before: object, after: object) -> Difference | No
         return None
     found = Difference()
     for path, *values in members:
+        if _is_too_long(*values) and (passages := text_difference(path, *values)):
+            found.before |= passages.before
+            found.after |= passages.after
+            continue
         for side, value in zip((found.before, found.after), values, strict=True):
             if value is not _ABSENT:
                 side[path] = _shown(value)
         if _ABSENT not in values and _exact(found.before[path]) == _exact(found.after[path]):
             return None  # only the whole text shows the difference, as between 1.1 and 1.10
     return found
+
+
+def _is_too_long(*values: object) -> bool:
+    return any(isinstance(value, str) and len(value) > SHOWN_CHARS_MAX for value in values)
 
 
 def as_json(value: object) -> object:
@@ -143,17 +156,58 @@ def text_difference(name: str, before: object, after: object) -> Difference | No
     return found
 
 
-def _passages(old: list[str], new: list[str]) -> list[tuple[int, int, int, int]]:
-    """Return each passage's range in the old and the new words. Too many are joined into one."""
+def _passages(old: list[str], new: list[str]) -> list[_Passage]:
+    """Return each passage's range in the old and the new words. Many are joined, if that one can be shown whole."""
     first = max(_common_length(old, new) - _CONTEXT_WORDS, 0)
     same_end = max(_common_length(old[first:][::-1], new[first:][::-1]) - _CONTEXT_WORDS, 0)
     end, new_end = len(old) - same_end, len(new) - same_end
     whole = [(first, end, first, new_end)]
     if end + new_end - 2 * first > _WORDS_MAX:
+        passages = list(_passages_of_long_texts(old, new))
+    else:
+        groups = SequenceMatcher(None, old[first:end], new[first:new_end]).get_grouped_opcodes(_CONTEXT_WORDS)
+        passages = [(first + one[0][1], first + one[-1][2], first + one[0][3], first + one[-1][4]) for one in groups]
+    if len(passages) > _PASSAGES_MAX and not _is_too_long("".join(old[first:end]), "".join(new[first:new_end])):
         return whole
-    groups = SequenceMatcher(None, old[first:end], new[first:new_end]).get_grouped_opcodes(_CONTEXT_WORDS)
-    passages = [(first + each[0][1], first + each[-1][2], first + each[0][3], first + each[-1][4]) for each in groups]
-    return passages if 0 < len(passages) <= _PASSAGES_MAX else whole
+    return passages or whole
+
+
+def _passages_of_long_texts(old: list[str], new: list[str]) -> Iterator[_Passage]:
+    """A passage ends where both texts go on with the same words. Unlike SequenceMatcher, this takes linear time."""
+    places = defaultdict(list)
+    for index in range(len(new) - _SAME_WORDS + 1):
+        places[tuple(new[index : index + _SAME_WORDS])].append(index)
+    start = new_start = 0
+    while start < len(old) or new_start < len(new):
+        if start < len(old) and new_start < len(new) and old[start] == new[new_start]:
+            start += 1
+            new_start += 1
+            continue
+        end, new_end = _next_match(old, start, places, new_start) or (len(old), len(new))
+        before = min(_CONTEXT_WORDS, start, new_start)
+        after = min(_CONTEXT_WORDS, len(old) - end)
+        yield start - before, end + after, new_start - before, new_end + after
+        start, new_start = end, new_end
+
+
+def _next_match(
+    old: list[str], start: int, places: dict[tuple[str, ...], list[int]], new_start: int
+) -> tuple[int, int] | None:
+    """Return the nearest place in each text from which both have the same words."""
+    best = None
+    best_distance = 0
+    for index in range(start, len(old) - _SAME_WORDS + 1):
+        if best and index - start >= min(best_distance, _WORDS_MAX):
+            break
+        found = places.get(tuple(old[index : index + _SAME_WORDS]), [])
+        position = bisect_left(found, new_start)
+        if position == len(found):
+            continue
+        distance = index - start + found[position] - new_start
+        if best is None or distance < best_distance:
+            best = (index, found[position])
+            best_distance = distance
+    return best
 
 
 def _common_length(first: list[str], second: list[str]) -> int:

@@ -10,14 +10,20 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final
 
-from adapters._database.review.differences import Difference, as_json, json_difference, may_have_parts, text_difference
+from adapters._database.review.differences import (
+    SHOWN_CHARS_MAX,
+    Difference,
+    as_json,
+    json_difference,
+    may_have_parts,
+    text_difference,
+)
 from adapters._database.review.labels import Labels, label_columns
 from adapters._database.rows.catalog import Column, Table
-from adapters._database.rows.changes import LEFT_OUT, Row, RowChange
+from adapters._database.rows.changes import LEFT_OUT, Masked, Row, RowChange, Unknown
 from adapters._database.rows.display import ACTIONS, joined, row_key, row_keys, shortened, shown, shown_column
 from remit import Change
 
-NEW_VALUE_CHARS_MAX: Final = 10_000
 _OLD_VALUE_CHARS_MAX: Final = 1_000
 
 
@@ -77,10 +83,14 @@ class Entries:
         cautions = []
         before: dict[str, Any] | None = None
         after: dict[str, Any] | None = None
+        whole = None
         if change.before is not None and change.after is not None:
-            found = self._differences(change.table, change.before, change.after, change.written)
-            before, after = found.before, self._cut(found.after)
-            before = {field: shortened(value, NEW_VALUE_CHARS_MAX) for field, value in before.items()}
+            table = change.table
+            names = tuple(each for each in table.visible if each in change.written or not table.visible_key)
+            whole = (self._values(table, change.before, names), self._values(table, change.after, names))
+            found = self._differences(table, change.before, change.after, *whole)
+            before, after = self._cut(found.before), self._cut(found.after)
+            whole = _without_unknown(whole, change.after)
             if found.removed:
                 cautions.append(
                     f"removes the JSON {'key' if len(found.removed) == 1 else 'keys'} {joined(found.removed)}"
@@ -104,16 +114,17 @@ class Entries:
             after=after,
             caution="; ".join(cautions),
             irreversible=irreversible,
+            whole=whole,
         )
 
     def _values(self, table: Table, row: Row, names: tuple[str, ...]) -> dict[str, Any]:
         return {name: shown(self.labels.dialect, table, name, row[name], sys.maxsize) for name in names}
 
-    def _differences(self, table: Table, old_row: Row, new_row: Row, written: tuple[str, ...]) -> Difference:
-        names = tuple(name for name in table.visible if name in written or not table.visible_key)
-        old, new = (self._values(table, row, names) for row in (old_row, new_row))
+    def _differences(
+        self, table: Table, old_row: Row, new_row: Row, old: dict[str, Any], new: dict[str, Any]
+    ) -> Difference:
         found = Difference()
-        for name in names:
+        for name in old:
             part = json_difference(name, old[name], new[name]) or text_difference(name, old[name], new[name])
             if part is None:
                 sides = ((old_row, old[name]), (new_row, new[name]))
@@ -127,7 +138,7 @@ class Entries:
         return f"{value} ({label})" if label else value
 
     def _cut(self, values: dict[str, Any]) -> dict[str, Any]:
-        cut = {name: shortened(value, NEW_VALUE_CHARS_MAX) for name, value in values.items()}
+        cut = {name: _without_middle(value) for name, value in values.items()}
         self.has_cut_value |= cut != values
         return cut
 
@@ -143,6 +154,21 @@ class Entries:
         is_stored_row = after is None or (before is None and not self.is_proposal)
         if is_stored_row and table.visible:
             self.omitted_columns |= {f"{table.label}.{name}" for name in table.hidden}
+
+
+def _without_middle(value: Any) -> Any:
+    """The end stays in view, because that is where a text that was cut off differs."""
+    if not isinstance(value, str) or len(value) <= SHOWN_CHARS_MAX:
+        return value
+    half = SHOWN_CHARS_MAX // 2
+    return f"{value[:half]}… <{len(value) - 2 * half:,} characters not shown> …{value[-half:]}"
+
+
+def _without_unknown(whole: tuple[dict[str, Any], dict[str, Any]], row: Row) -> tuple[dict[str, Any], dict[str, Any]]:
+    """The description of a value that is known only at the write is not its text, so it says nothing about a loss."""
+    old, new = whole
+    names = [name for name in old if isinstance(row[name], Masked) or not isinstance(row[name], Unknown)]
+    return {name: old[name] for name in names}, {name: new[name] for name in names}
 
 
 def _is_plain_update(change: RowChange) -> bool:

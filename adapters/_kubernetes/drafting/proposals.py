@@ -18,6 +18,7 @@ from adapters._kubernetes.drafting.dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes.drafting.manifest_requests import creation_request, update_requests
 from adapters._kubernetes.drafting.prediction import predict
 from adapters._kubernetes.drafting.startups import startup_of
+from adapters._kubernetes.objects.cut_texts import CUT_MARK, refuse_cut_texts
 from adapters._kubernetes.objects.fields import ALLOCATED, Object, dig, digest
 from adapters._kubernetes.objects.kinds import DEFINITION, NAMESPACE, Address, Kind
 from adapters._kubernetes.objects.masked_lines import with_stored_secrets
@@ -33,6 +34,9 @@ _NAME_SUFFIX_CHARS: Final = 8
 
 async def draft_apply(call: KubeCall) -> Draft:
     manifest = call.args.body()
+    if CUT_MARK in str(manifest):
+        _, before, _ = await starting_point(call, await _manifest_address(call))
+        refuse_cut_texts(manifest, before)
     if call.settings.mask_credentials:
         if manifest["kind"] == "ConfigMap" and CREDENTIAL_MASK in str(manifest):
             _, before, _ = await starting_point(call, await _manifest_address(call))
@@ -84,6 +88,7 @@ async def draft_patch(call: KubeCall) -> Draft:
     live, before, earlier = await starting_point(call, address)
     if before is None:
         raise not_found(address)
+    refuse_cut_texts(body, before)
     if call.settings.mask_credentials:
         body = with_stored_secrets(body, before)
         check_masked_write(body, before)

@@ -17,7 +17,6 @@ TEXT_BYTES_MAX: Final = 1024 * 1024
 EXPANDED_CHARS_MAX: Final = 2 * TEXT_BYTES_MAX
 VALUES_MAX: Final = 100_000
 DEPTH_MAX: Final = 64
-CUT_MARK: Final = "[cut by Remit:"
 _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TAG: Final = "tag:yaml.org,2002:"
 _WORDS: Final = {
@@ -58,8 +57,6 @@ def checked_copy(document: Any) -> Any:
         chars += len(value) if isinstance(value, str) else 0
         if values > VALUES_MAX or chars > EXPANDED_CHARS_MAX or depth > DEPTH_MAX:
             raise _too_complex()
-        if isinstance(value, str) and CUT_MARK in value:
-            raise Rejected("cut_text", "A text was cut when it was read, so writing it back would lose its end.")
         if isinstance(value, dict):
             return {copy(key, depth): copy(child, depth + 1) for key, child in value.items()}
         if isinstance(value, list):

@@ -182,7 +182,15 @@ def _own_change(draft: Draft, diff: ItemDiff, old: Object | None, new: Object | 
         action=ChangeAction.DELETE if is_final_removal(draft) else draft.action,
         before=before,
         after=None if is_final_removal(draft) else after,
+        whole=_replaced_texts(diff),
     )
+
+
+def _replaced_texts(diff: ItemDiff) -> tuple[Object, Object]:
+    """Return the fields that get another value. Those that are removed have a caution of their own."""
+    before, after = fields_of(diff.fields)
+    paths = [path for path in before if path in after]
+    return {path: before[path] for path in paths}, {path: after[path] for path in paths}
 
 
 def _field_values(diff: ItemDiff) -> tuple[Any, Any]:

@@ -13,11 +13,11 @@ from adapters._kubernetes.drafting.arguments import KIND_HELP, NAMESPACE_HELP, A
 from adapters._kubernetes.drafting.drafts import KubeCall
 from adapters._kubernetes.drafting.proposals import not_found
 from adapters._kubernetes.objects.content import LAST_APPLIED
+from adapters._kubernetes.objects.cut_texts import CUT_MARK
 from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.kinds import NAMESPACE, Kind
 from adapters._kubernetes.objects.passwords import mask_rows, mask_value
 from adapters._kubernetes.objects.secrets import without_values
-from adapters._kubernetes.objects.yaml import CUT_MARK
 from adapters._kubernetes.reads.events import newest_events
 from adapters._kubernetes.settings import ALL_NAMESPACES
 from adapters._kubernetes.workloads.revisions import revision_history

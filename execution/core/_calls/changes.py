@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
@@ -58,6 +58,8 @@ class Change:
         caution: A few words on what is unusual about it, such as `removes 38 of 40 lines`.
         count: How many objects this entry stands for.
         key: Identifies the object if `name` also describes it, as `customer 41` does for `customer 41 (Ann Lee)`.
+        whole: The values before and after, if `before` and `after` are only excerpts. They are never shown or stored.
+            Remit tells from them whether much of a text is removed.
     """
 
     kind: str
@@ -70,6 +72,7 @@ class Change:
     caution: str = ""
     count: int = 1
     key: str = ""
+    whole: tuple[ChangeValue, ChangeValue] | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +136,8 @@ class ChangeList:
 
 
 def _is_stored(name: str, value: object) -> bool:
+    if name == "whole":
+        return False
     if name in ("before", "after"):
         return value is not None
     return name in ("kind", "name") or value != ""

@@ -6,6 +6,7 @@ from typing import Final
 
 NOT_UTF8: Final = "text_not_utf8"
 MASK_WRITTEN_BACK: Final = "mask_replaces_secret"
+CUT_TEXT: Final = "cut_text"
 TWO_SPELLINGS: Final = "two_names_for_one_object"
 CONTEXT_SWITCHED: Final = "context_switched"
 
@@ -21,6 +22,10 @@ REFUSALS: Final = {
     MASK_WRITTEN_BACK: (
         "The current content has a secret that Remit masked when it was read, and this call would overwrite the "
         "secret with that mask. Change only the other lines, for example with an edit."
+    ),
+    CUT_TEXT: (
+        "The new text is only the part that a read showed of a longer text, so this call would lose the rest. Change "
+        "only the passage that differs, for example with an edit, or read every part or page and send the whole text."
     ),
     TWO_SPELLINGS: (
         "An earlier call of the plan reaches the same object, or moves its folder, under another name. Spell the path "

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD
-from execution.text._lost_text import describe_loss
+from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, LOST_TEXT_FIELD
+from execution.text._lost_text import describe_lost_lines
 
 UNKNOWN: Final = ChangeList((Change(kind="call", name="", action=ChangeAction.UNKNOWN),), is_complete=False)
 PLAIN_KIND: Final = "object"
 """The kind of an object about which nothing more is known."""
+_LOSES_TEXT_SHOWN: Final = "removes or replaces much of the text shown"
 
 
 def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets_fields: bool = False) -> ChangeList:
@@ -23,9 +26,9 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
     lists = [_list_of_diff(diff)] if diff else []
     for data in results:
         if CHANGES_FIELD in data:
-            lists.append(_parse_list(str(data[CHANGES_FIELD])))
+            lists.append(_with_lost_text(_parse_list(str(data[CHANGES_FIELD])), data))
         elif DIFF_FIELD in data:
-            lists.append(_list_of_diff(str(data[DIFF_FIELD])))
+            lists.append(_with_lost_text(_list_of_diff(str(data[DIFF_FIELD])), data))
     if not lists and sets_fields:
         return ChangeList((Change(kind=PLAIN_KIND, name="", action=ChangeAction.CHANGE),))
     if not lists:
@@ -40,6 +43,22 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
         unlisted=" ".join(each.unlisted for each in lists if each.unlisted),
         reach=lists[0].reach if len(lists) == 1 else None,
     )
+
+
+def _with_lost_text(listed: ChangeList, data: Mapping[str, Any]) -> ChangeList:
+    """Add the losses that no caution names yet to the first change, because every screen shows cautions first."""
+    if LOST_TEXT_FIELD not in data or not listed.changes:
+        return listed
+    try:
+        losses = json.loads(data[LOST_TEXT_FIELD])
+    except ValueError:  # a mask has cut through the JSON
+        losses = [["", "removes much of a text"]]
+    named = " ".join(change.caution for change in listed.changes)
+    phrases = [f"in {place}, it {loss}" if place else loss for place, loss in losses if loss not in named]
+    first, *others = listed.changes
+    if first.caution not in ("", _LOSES_TEXT_SHOWN):
+        phrases.append(first.caution)
+    return replace(listed, changes=(replace(first, caution="; ".join(phrases)), *others))
 
 
 def _parse_list(text: str) -> ChangeList:
@@ -60,6 +79,6 @@ def _list_of_diff(diff: str) -> ChangeList:
     elif re.match(r"@@ \S+ \+0,0 @@", "".join(lines[2:3])):
         action = ChangeAction.DELETE
     before, after = ("\n".join(line[1:] for line in lines[2:] if line[:1] in (sign, " ")) for sign in "-+")
-    is_lossy = action is ChangeAction.CHANGE and describe_loss(before, after)
-    caution = "removes or replaces much of the text shown" if is_lossy else ""
+    is_lossy = action is ChangeAction.CHANGE and describe_lost_lines(before, after)
+    caution = _LOSES_TEXT_SHOWN if is_lossy else ""
     return ChangeList((Change(kind=PLAIN_KIND, name="", action=action, caution=caution),))

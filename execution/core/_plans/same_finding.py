@@ -11,6 +11,7 @@ from execution.core._calls.check_fields import (
     ADVISORY_FIELD,
     APPROVED_FIELD,
     CHANGE_FIELD,
+    CUT_OFF_FIELD,
     DELETED_FIELD,
     DIFF_FIELD,
     FOLLOWS_FIELD,
@@ -18,6 +19,7 @@ from execution.core._calls.check_fields import (
     FORMER_STATE_FIELD,
     GUARD_FIELD,
     KEPT_FIELD,
+    LOST_TEXT_FIELD,
     NAMED_FIELD,
     OUTLOOK_FIELD,
     PREFIX,
@@ -31,6 +33,7 @@ from execution.core._calls.readings import ABSENT, Reading
 from execution.core._calls.signed_changes import signed_changes
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
+from execution.text._diff_limits import NOT_SHOWN
 
 
 def same_finding(signed: Receipt, real: Receipt) -> bool:
@@ -52,14 +55,32 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
             return signed.data[field] == real.data.get(field)
     if has_only_own_fields(signed.data) and DIFF_FIELD not in signed.data:
         return _guarded_fields(signed.data) == _guarded_fields(real.data)
-    return signed == real or _is_former_layout(signed.data, real.data)
+    return is_same_result(signed, real) or _is_former_layout(signed.data, real.data)
+
+
+def is_same_result(signed: Receipt, real: Receipt) -> bool:
+    """Whether two results are equal, apart from how different releases present the same values."""
+    ignored = {LOST_TEXT_FIELD, CUT_OFF_FIELD}
+    if "digest" in signed.data and NOT_SHOWN in str(signed.data.get(DIFF_FIELD)):
+        ignored |= {DIFF_FIELD, FORMER_DIFF_FIELD}  # the digest covers the values, of which the diff has only a part
+    return _without(signed, ignored) == _without(real, ignored)
+
+
+def _without(result: Receipt, fields: set[str]) -> Receipt:
+    return replace(result, data={name: value for name, value in result.data.items() if name not in fields})
 
 
 def _is_former_layout(signed: Mapping[str, Any], real: Mapping[str, Any]) -> bool:
     """Whether an earlier release signed the same comparison, which it drew differently."""
     if real.get(FORMER_DIFF_FIELD) != Reading.of(signed.get(DIFF_FIELD)).digest:
         return False
-    others = (signed.keys() | real.keys()) - {DIFF_FIELD, FORMER_DIFF_FIELD, DELETED_FIELD}
+    others = (signed.keys() | real.keys()) - {
+        DIFF_FIELD,
+        FORMER_DIFF_FIELD,
+        DELETED_FIELD,
+        LOST_TEXT_FIELD,
+        CUT_OFF_FIELD,
+    }
     return all(signed.get(name) == real.get(name) for name in others)
 
 

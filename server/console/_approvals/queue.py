@@ -147,6 +147,8 @@ async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScre
         return "It also needs reauthorization."
     if change and (cautions := shown.cautions()):
         return f"{next(iter(cautions))}."
+    if isinstance(shown, approvals.CustomApprovalScreen) and shown.removes_much_text():
+        return "It removes much of a text."
     if isinstance(shown, approvals.CustomApprovalScreen) and (summary := summarize_call(shown)).has_unshown:
         return f"{summary.counts} This list cannot show them all."
     if not change and shown.needs_own_page():

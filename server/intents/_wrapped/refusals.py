@@ -7,6 +7,8 @@ from typing import Any, Final
 
 from execution.api.model import secret_fields
 from execution.api.redaction import CREDENTIAL_MASK, masks_in
+from execution.core._calls.placeholders import has_cut_text
+from execution.core._calls.refusals import CUT_TEXT, REFUSALS
 from execution.proposal import IntakeRefused
 from server.intents._wrapped.file import WrappedFile, WrappedTool
 from server.intents.declared.expressions import BadValue, condition_holds
@@ -24,6 +26,8 @@ def check_call(file: WrappedFile, tool: WrappedTool, settings: Any, arguments: M
             f"If the text is meant literally, reword it, or an operator can set allow_masks = true for {tool.name}."
         )
         raise IntakeRefused(MASK_IN_ARGUMENTS, field="arguments", detail=detail)
+    if _has_cut_text(tool, arguments):
+        raise IntakeRefused(CUT_TEXT, field="arguments", detail=REFUSALS[CUT_TEXT])
     for condition, message in tool.refusals:
         if _may_hold(condition, arguments):
             raise IntakeRefused(CALL_REFUSED, field="arguments", detail=message)
@@ -44,6 +48,12 @@ def _mask_written_back(file: WrappedFile, tool: WrappedTool, settings: Any, argu
     has_secrets = _has_secrets(file, settings)
     found = (mask for mask in masks_in(arguments) if (masks_credentials if mask == CREDENTIAL_MASK else has_secrets))
     return next(found, "")
+
+
+def _has_cut_text(tool: WrappedTool, arguments: Mapping[str, Any]) -> bool:
+    """Such a text comes from the read of another system. A tool that reads the stored value compares it with that."""
+    is_compared = tool.declaration.current is not None or any(pair.is_guarded for pair in tool.pairs)
+    return not (tool.allows_masks or is_compared) and has_cut_text(arguments)
 
 
 def _has_secrets(file: WrappedFile, settings: Any) -> bool:

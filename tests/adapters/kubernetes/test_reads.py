@@ -5,6 +5,8 @@ import pytest
 from adapters._kubernetes.connection.client import Response
 from execution.api.model import Rejected
 from tests.adapters.kubernetes.shop import config_map, deployment, direct, manifest
+from tests.support.connectors import connected
+from tests.support.lossy_reads import System, check_long_text, check_secret
 
 
 async def test_a_list_is_filtered_and_paged(tools, shop):
@@ -34,6 +36,28 @@ async def test_a_cut_object_says_so_and_cannot_be_written_back(tools, shop):
     with pytest.raises(Rejected) as refused:
         await tools.preview("apply", manifest=read["object"])
     assert refused.value.code == "cut_text"
+
+
+async def test_nothing_that_a_read_left_out_is_lost_unannounced(shop, tmp_path, limited_token):
+    """This row of the table in `tests/integration/test_lossy_reads.py` is here because it needs the cluster."""
+
+    async def read():
+        return (await agent.read("prod_get", kind="cm", name="settings"))["untrusted"]["object"]["data"]["app.conf"]
+
+    shop.create(config_map(other="1"))
+    async with connected(shop.home(tmp_path / "home", limited_token, mask_credentials=True)) as agent:
+        system = System(
+            agent,
+            store=lambda text: shop.patch("configmaps", "settings", {"data": {"app.conf": text}}),
+            stored=lambda: shop.data()["app.conf"],
+            read=read,
+            write=lambda text: (
+                "prod_patch",
+                {"kind": "cm", "name": "settings", "patch": {"data": {"app.conf": text}}},
+            ),
+        )
+        await check_secret(system)
+        await check_long_text(system)
 
 
 async def test_reads_keep_to_the_allowed_namespaces(cluster, namespace):

@@ -99,4 +99,11 @@ def _passage(old: str, new: str) -> dict[str, str]:
     same_end = _common_length(old[same_start:][::-1], new[same_start:][::-1])
     start, cut = max(same_start - CONTEXT_CHARS, 0), max(same_end - CONTEXT_CHARS, 0)
     texts = {name: text[start : len(text) - cut].strip() for name, text in (("old", old), ("new", new))}
-    return {name: text[:PASSAGE_CHARS_MAX] + "…" * (len(text) > PASSAGE_CHARS_MAX) for name, text in texts.items()}
+    return {name: _shortened(text) for name, text in texts.items()}
+
+
+def _shortened(text: str) -> str:
+    """An edit that has this mark is refused, which could not be done for a plain ellipsis."""
+    if len(text) <= PASSAGE_CHARS_MAX:
+        return text
+    return f"{text[:PASSAGE_CHARS_MAX]}… <{len(text):,} characters in all>"

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from html import unescape
 from typing import Any, Final
 
+from execution.core._calls.refusals import CUT_TEXT
 from execution.core.events import canonical
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import parse_footnotes
@@ -21,6 +22,7 @@ from execution.sagas.publishing._planning.appendices import (
     still_kept,
     with_appendices_of,
 )
+from execution.text._cut_text import is_cut_copy
 from execution.text._replacements import (
     EditedHtml,
     ReplacementRefused,
@@ -71,11 +73,14 @@ def _edited_body(base: LivePost, proposal: Proposal) -> EditedText:
     texts = [note["content"] for note in notes]
     try:
         if not arguments.get(CHANGES):
+            _refuse_cut_text("content", content.decode(errors="replace"), base.content)
             whole = _render(content, base, arguments, title=arguments.get("title") or unescape(base.title))
             whole = replace(whole, html=with_appendices_of(base.content, whole.html))
             return _with_footnotes(EditedText(content=whole), base, texts)
         changes = json.loads(content)
         replacements = [TextReplacement(**each) for each in changes.get("replacements", ())]
+        for text_to_add in (*(each.new for each in replacements), changes.get("prepend"), changes.get("append")):
+            _refuse_cut_text("replacements", text_to_add or "")
         edited = apply_replacements(base.content, replacements, texts)
         elsewhere = [
             f"{quote_excerpt(each.old)} is also in {place}"
@@ -97,6 +102,15 @@ def _edited_body(base: LivePost, proposal: Proposal) -> EditedText:
         if unread:
             places.append(f"It may be in a synced pattern that the post shows: {', '.join(unread)}.")
         raise IntakeRefused(refused.code, field="replacements", detail=" ".join((str(refused), *places))) from None
+
+
+def _refuse_cut_text(field: str, text: str, stored: str = "") -> None:
+    if is_cut_copy(text, stored):
+        detail = (
+            "This is only the part that a read or a status showed of a longer text, so the rest would be lost. Send "
+            "`replacements` with only the words that change, or `undo` to reverse an earlier edit."
+        )
+        raise IntakeRefused(CUT_TEXT, field=field, detail=detail)
 
 
 def with_kept_markup(proposed: str, stored: str, field: str) -> str:

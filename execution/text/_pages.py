@@ -24,6 +24,11 @@ def pages_of(value: Any) -> list[Any]:
     return _split_value(str(value))
 
 
+def may_have_pages(text: str) -> bool:
+    """A quick test for texts that are too short. JSON spells a character with at most six bytes."""
+    return 6 * len(text) + 2 > PAGE_BYTES
+
+
 def _pack_into_pages(members: Iterable[tuple[str, Any]]) -> list[list[tuple[str, Any]]]:
     pages: list[list[tuple[str, Any]]] = []
     room = 0
@@ -53,4 +58,4 @@ def _split_value(text: str) -> list[str]:
 
 
 def _json_size(value: Any) -> int:
-    return len(json.dumps(value, ensure_ascii=False).encode())
+    return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
