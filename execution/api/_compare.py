@@ -78,7 +78,7 @@ def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, lab
     signed = ctx.results.get(ctx.step)
     if signed is not None and signed.data.get(DIFF_FIELD) == former and FORMER_DIFF_FIELD not in signed.data:
         return {DIFF_FIELD: former}
-    fields = {DIFF_FIELD: fit_diff(_diff(secrets, current, proposed, label), DIFF_CHARS_MAX)}
+    fields = {DIFF_FIELD: _diff(secrets, current, proposed, label)}
     if proposed is None:
         fields |= _deleted_copy(ctx, current)
     if fields != {DIFF_FIELD: former}:
@@ -89,7 +89,7 @@ def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, lab
 def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     """Return only the diff, for two values that are known to be exact."""
     sides = (secrets_of(ctx.settings), current, proposed, "current (does not exist)")
-    diff = cut_diff(_diff(*sides), DIFF_CHARS_MAX)
+    diff = cut_diff(_whole_diff(*sides), DIFF_CHARS_MAX)  # a waiting undo must get the diff that it has signed
     signed = ctx.results[ctx.step].data.get(DIFF_FIELD, diff) if ctx.step in ctx.results else diff
     if signed != diff and signed == _former_diff(*sides):  # an earlier release previewed this command
         diff = signed
@@ -113,7 +113,7 @@ def describe_write(
     secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
         refuse_cut_text(*sides)
-        data[DIFF_FIELD] = fit_diff(_diff(secrets, *sides, "current (does not exist)"), DIFF_CHARS_MAX)
+        data[DIFF_FIELD] = _diff(secrets, *sides, "current (does not exist)")
         data |= lost_text_fields(*sides, secrets)
         if sides[1] is None:
             data |= _deleted_copy(ctx, reading.value)
@@ -169,6 +169,10 @@ def _warning(secrets: Collection[str], reading: Reading, *, is_saved: bool) -> s
 
 
 def _diff(secrets: Collection[str], current: object, proposed: object, label_of_absent: str) -> str:
+    return fit_diff(_whole_diff(secrets, current, proposed, label_of_absent), DIFF_CHARS_MAX)
+
+
+def _whole_diff(secrets: Collection[str], current: object, proposed: object, label_of_absent: str) -> str:
     from execution.text._value_lines import lay_out_both  # only workers get here
 
     # Masking comes first, because a field's name or an encoded value's form can be what marks a secret.

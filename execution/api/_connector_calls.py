@@ -281,7 +281,7 @@ class ConnectorBinding(BoundIntent):
                 raise Unprepared(FailureClass.BUSINESS, BATCHES_IN_PLAN, message=BATCHES_IN_PLAN_MESSAGE)
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
                 if self.operation is self.write:  # an undo restores values that Remit has saved whole
-                    refuse_lossy_changes(preview.changes, call.args.model_dump(), secrets_of(call.settings))
+                    refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
                 if not for_page:
                     # Only a page needs the list of all changes, which takes long to mask and compress.
                     preview = replace(preview, changes=replace(preview.changes, all_changes=()))

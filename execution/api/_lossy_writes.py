@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import Any, Final
 
-from execution.api.redaction import contains_secret, mask_secrets, masks_in, with_secret_patterns
+from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of, with_secret_patterns
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import CUT_OFF_FIELD, LOST_TEXT_FIELD
-from execution.core._calls.placeholders import describe_placeholder
+from execution.core._calls.placeholders import CREDENTIAL_MASK, describe_placeholder
 from execution.core._calls.refusals import CUT_TEXT, MASK_WRITTEN_BACK, REFUSALS
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
@@ -35,17 +35,21 @@ def refuse_mask(before: Any, after: Any, secrets: Collection[str]) -> None:
         raise _refusal(MASK_WRITTEN_BACK)
 
 
-def refuse_lossy_changes(changes: ChangeList, arguments: Any, secrets: Collection[str]) -> None:
+def refuse_lossy_changes(changes: ChangeList, arguments: Any, settings: Any) -> None:
     """Raise Unprepared if a connector's write stores a shortened text or a mask."""
     # A preview may mask its own values, and a system may copy a text that has a mark. Only what the agent sent counts.
-    has_mask = bool(masks_in(arguments))
+    masks = masks_in(arguments)
     has_mark = has_cut_mark(str(arguments))
+    secrets: Collection[str] = secrets_of(settings)
+    # A connector's reads mask credentials themselves, unless this setting turns that off.
+    if CREDENTIAL_MASK in masks and getattr(settings, "mask_credentials", True):
+        secrets = with_secret_patterns(secrets)
     for change in changes.all_changes or changes.changes:
         before, after = _whole_values(change)
         if before or has_mark:
             refuse_cut_text(before, after)
-        if has_mask:
-            refuse_mask(before, after, with_secret_patterns(secrets))
+        if masks:
+            refuse_mask(before, after, secrets)
 
 
 def unchecked_mask_warning(changes: ChangeList, arguments: Any) -> str:

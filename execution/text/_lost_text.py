@@ -25,7 +25,7 @@ def describe_loss(before: str, after: str) -> str:
         return f"removes the last {len(before) - length:,} of {len(before):,} characters, where a read cuts the text"
     lines = describe_lost_lines(before, after)
     has_long_lines = len(before) > _LINE_CHARS_MAX * (before.count("\n") + 1)
-    is_nearly_emptied = 10 * len(after) < len(before)
+    is_nearly_emptied = len(after.split()) < LOST_WORDS_MIN
     if lines and (is_nearly_emptied or not has_long_lines):
         return lines
     if _is_much_shorter(before, after):

@@ -168,7 +168,7 @@ def serving(request):
 async def test_nothing_that_a_read_left_out_is_lost_unannounced(serving):
     async with serving as system:
         await check_secret(system)
-        await check_long_text(system)
+        assert await check_long_text(system) == system.stored()
 
 
 async def test_nothing_that_a_read_of_a_post_left_out_is_lost_unannounced(room):

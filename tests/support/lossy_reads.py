@@ -62,6 +62,7 @@ async def notices(desk, status):
 
 
 async def check_long_text(system):
+    """Return the only text that was approved: the whole one, with the typo fixed and the mark meant literally."""
     whole = prose(system.long_chars)
     system.store(whole)
     part = await system.read()
@@ -79,7 +80,7 @@ async def check_long_text(system):
     status = await system.propose(literal)
     assert not NOTICE.search(await system.agent.page(status))
     assert (await system.agent.approve(status))["state"] == "SUCCESS"
-    assert system.stored() == literal
+    return literal
 
 
 async def check_secret(system):

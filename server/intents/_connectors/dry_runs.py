@@ -14,7 +14,6 @@ from pydantic import BaseModel, Field
 from execution.api._connector import Call, Preview, Read, Write
 from execution.api._lossy_writes import refuse_lossy_changes
 from execution.api.model import Rejected
-from execution.api.redaction import secrets_of
 from execution.api.user_code import call_user_code
 from execution.core._calls.changes import Change, ChangeList, is_decimal
 from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
@@ -86,7 +85,7 @@ def _refusing_call(position: int) -> Iterator[None]:
 async def _preview(write: Write, call: Call[Any, Any]) -> Preview:
     assert write.dry_run is not None
     preview: Preview = await call_user_code(f"the dry run of {write.name}", partial(write.dry_run, call), threads=True)
-    refuse_lossy_changes(preview.changes, call.args.model_dump(), secrets_of(call.settings))
+    refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
     return preview
 
 

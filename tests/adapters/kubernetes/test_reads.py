@@ -57,7 +57,7 @@ async def test_nothing_that_a_read_left_out_is_lost_unannounced(shop, tmp_path, 
             ),
         )
         await check_secret(system)
-        await check_long_text(system)
+        assert await check_long_text(system) == system.stored()
 
 
 async def test_reads_keep_to_the_allowed_namespaces(cluster, namespace):
