@@ -48,4 +48,4 @@ def _omission(lines: Sequence[str]) -> str:
     chars = sum(len(line) + 1 for line in lines)
     removed = sum(line.startswith("-") for line in lines)
     added = sum(line.startswith("+") for line in lines)
-    return f"… {chars} {NOT_SHOWN} (lines removed: {removed:,}, added: {added:,})"
+    return f"… {removed:,} removed and {added:,} added lines: {chars} {NOT_SHOWN}"

@@ -46,7 +46,9 @@ async def test_the_mark_can_be_written_and_a_row_that_was_cut_earlier_can_be_edi
     lite.sql(f"UPDATE page SET body = '{CUT}' WHERE id = 1")
     await writer.run(f"UPDATE page SET body = '{CUT.replace('Fix', 'Mend')}' WHERE id = 1")
     await writer.run("INSERT INTO page SELECT 3, body FROM page WHERE id = 1")
-    await writer.round_trip(f"UPDATE page SET body = '{WHOLE}' WHERE id = 1")
+    await writer.run(f"UPDATE page SET body = '{WHOLE}' WHERE id = 1")
+    stored = [body for (body,) in lite.sql("SELECT body FROM page ORDER BY id")]
+    assert stored == [WHOLE, "The scene ends. [cut]", CUT.replace("Fix", "Mend")]
 
 
 async def test_a_change_past_the_shown_length_is_on_the_page(writer):

@@ -9,6 +9,7 @@ import pytest
 from pydantic import BaseModel
 
 import remit
+from execution.api._compare import DIFF_CHARS_MAX
 from remit.testing import Harness
 from server.console.app import console_app
 from tests.e2e.agent_home import advised, home_with, session
@@ -96,4 +97,5 @@ async def test_a_python_check_makes_a_bounded_diff_without_secrets():
         done = await h.run(name="a")
         subject = json.loads((await h.saga(done.command_id)).approvals[0].subject)
     diff = subject["facts"]["changed"]["data"]["remit_diff"]
-    assert (done.state, "-key = [redacted]" in diff, diff.endswith("not shown")) == ("SUCCESS", True, True)
+    assert (done.state, "-key = [redacted]" in diff, "not shown\n-" in diff) == ("SUCCESS", True, True)
+    assert len(diff) <= DIFF_CHARS_MAX
