@@ -11,7 +11,6 @@ from functools import cache
 from typing import Any, Final
 
 from execution.api._compare import DIFF_CHARS_MAX, own_result
-from execution.api._lossy_writes import lost_text_fields_of
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
@@ -19,8 +18,7 @@ from execution.core._calls.all_changes import pack
 from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue, field_json
 from execution.core._calls.check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
-from execution.text._diff_limits import fit_diff
-from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
+from execution.text._line_diff import fit_diff, mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible
 
 LISTED_CHANGES_MAX: Final = 50
@@ -40,6 +38,8 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         changes: What the call will do.
         fields: More fields for the result's `data`.
     """
+    from execution.api._lossy_writes import lost_text_fields_of  # only workers get here
+
     secrets = secrets_of(ctx.settings)
     data = {DIFF_FIELD: _diff(changes, secrets), "digest": _digest(ctx.key, changes)}
     is_whole = len(changes.all_changes) <= len(changes.changes) and "\n… " not in data[DIFF_FIELD]

@@ -9,7 +9,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from execution.api._lossy_writes import lost_text_fields, refuse_cut_text, refuse_mask
 from execution.api._watch import for_journal
 from execution.api.model import Context, Result
 from execution.api.redaction import contains_secret, mask_both, never_saved, secrets_of
@@ -19,8 +18,7 @@ from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT
 from execution.core._calls.refusals import NOT_UTF8
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
 from execution.text._changed_lines import change_digest
-from execution.text._diff_limits import cut_diff, fit_diff
-from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
+from execution.text._line_diff import cut_diff, fit_diff, mark_tabs_and_crlf, unified_diff
 
 DIFF_CHARS_MAX: Final = 65_536
 UNPREDICTED_HEADER: Final = "--- current, before the call"
@@ -49,6 +47,8 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     Example:
         >>> Check("file_changed", lambda ctx: compare(ctx, ctx.client.read(ctx.args.path), ctx.args.text))
     """
+    from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+
     before = _as_diffable_text(current)
     reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
     reading = reading if reading.missing else Reading.of(before)
@@ -109,6 +109,8 @@ def describe_write(
     sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
     Raises Unprepared if the write stores a text that a read has shortened.
     """
+    from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+
     data: dict[str, Any] = {}
     secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
@@ -134,6 +136,8 @@ def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: objec
 
     is_edit: the system reads the object itself, and writes back the parts that the call does not change.
     """
+    from execution.api._lossy_writes import refuse_mask  # only workers get here
+
     is_lossy = reading.missing in (NOT_TEXT, MAYBE_NOT_TEXT)
     if is_lossy and (is_edit or REPLACEMENT_CHARACTER in _as_diffable_text(proposed)):
         raise Unprepared(FailureClass.BUSINESS, NOT_UTF8)

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from execution.text._cut_text import unmarked_cut
-
 LOST_WORDS_MIN: Final = 10
 """Replacing a shorter text is an ordinary edit."""
 LOST_LINES_MIN: Final = 20
@@ -21,7 +19,7 @@ _LINE_CHARS_MAX: Final = 200
 
 def describe_loss(before: str, after: str) -> str:
     """Return, for example, `removes 38 of 40 lines`, or an empty string if most of the text is kept."""
-    if length := unmarked_cut(after, before):
+    if length := _unmarked_cut(after, before):
         return f"removes the last {len(before) - length:,} of {len(before):,} characters, where a read cuts the text"
     lines = describe_lost_lines(before, after)
     has_long_lines = len(before) > _LINE_CHARS_MAX * (before.count("\n") + 1)
@@ -39,9 +37,15 @@ def describe_large_loss(before: str, after: str) -> str:
         return ""
     # Encoded data has no words that could be compared.
     is_long_prose = len(before) >= _LOST_CHARS_MIN and " " in before
-    if is_long_prose or _is_much_shorter(before, after) or unmarked_cut(after, before):
+    if is_long_prose or _is_much_shorter(before, after) or _unmarked_cut(after, before):
         return describe_loss(before, after)
     return ""
+
+
+def _unmarked_cut(text: str, stored: str) -> int:
+    from execution.text._cut_text import unmarked_cut  # a list of commands does not need it
+
+    return unmarked_cut(text, stored)
 
 
 def _is_much_shorter(before: str, after: str) -> bool:

@@ -10,7 +10,7 @@ from execution.api._change_results import show_changes
 from execution.core._calls.check_fields import DIFF_FIELD, LOST_TEXT_FIELD
 from execution.core._calls.signed_changes import signed_changes
 from execution.core._plans.same_finding import is_same_result
-from execution.text._diff_limits import cut_diff
+from execution.text._line_diff import cut_diff
 from execution.text._lost_text import describe_large_loss
 from tests.support.lossy_reads import fixed, prose
 

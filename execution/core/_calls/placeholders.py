@@ -7,8 +7,6 @@ from typing import Any, Final
 
 from execution.core._calls.check_fields import DIFF_FIELD
 from execution.core._calls.tools import wrapped_tool_name
-from execution.text._cut_text import is_cut_copy
-from execution.text._text_pairs import texts_in
 
 MASK: Final = "[redacted]"
 CREDENTIAL_MASK: Final = "[redacted:credential]"
@@ -19,14 +17,17 @@ MASKS: Final = (MASK, CREDENTIAL_MASK, WITHHELD, ATTACHMENT_MASK)
 
 def has_cut_text(arguments: Any) -> bool:
     """Whether an argument has the form of a text that a read has shortened."""
+    from execution.text._cut_text import is_cut_copy  # a list of commands does not need these
+    from execution.text._text_pairs import texts_in
+
     return any(map(is_cut_copy, texts_in(arguments)))
 
 
 def describe_placeholder(arguments: Any) -> str:
     """Return a warning if the arguments have a mask or a shortened text, and otherwise an empty string."""
-    for text in texts_in(arguments):
-        if mask := next((mask for mask in MASKS if mask in text), ""):
-            return f"The arguments contain {mask}, which stands for a secret. One that it replaces is lost for good."
+    text = str(arguments)
+    if mask := next((mask for mask in MASKS if mask in text), ""):
+        return f"The arguments contain {mask}, which stands for a secret. One that it replaces is lost for good."
     if has_cut_text(arguments):
         return "The arguments contain a text that a read has cut. If it replaces the whole, the rest is lost for good."
     return ""

@@ -33,7 +33,6 @@ from execution.core._calls.readings import ABSENT, Reading
 from execution.core._calls.signed_changes import signed_changes
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
-from execution.text._diff_limits import NOT_SHOWN
 
 
 def same_finding(signed: Receipt, real: Receipt) -> bool:
@@ -61,7 +60,7 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
 def is_same_result(signed: Receipt, real: Receipt) -> bool:
     """Whether two results are equal, apart from how different releases present the same values."""
     ignored = {LOST_TEXT_FIELD, CUT_OFF_FIELD}
-    if "digest" in signed.data and NOT_SHOWN in str(signed.data.get(DIFF_FIELD)):
+    if "digest" in signed.data and "\n… " in str(signed.data.get(DIFF_FIELD)):
         ignored |= {DIFF_FIELD, FORMER_DIFF_FIELD}  # the digest covers the values, of which the diff has only a part
     return _without(signed, ignored) == _without(real, ignored)
 
