@@ -7,7 +7,7 @@ import pytest
 
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.profiled import approved, serving
-from tests.server.wrapping.test_pairing import describe_api, note_server, paired, remove_keys, tables
+from tests.support.wrapping.pairing import describe_api, note_server, paired, remove_keys, tables
 
 
 def saved(desk):

@@ -1,7 +1,6 @@
 """`remit wrap` pairs writes with reads, and leaves alone what a person or a profile has decided."""
 
 import json
-import tomllib
 
 import pytest
 
@@ -9,8 +8,8 @@ from server.wrapping._pairing.guess import guess_pairs
 from server.wrapping._pairing.notes import ability_lines
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.profiled import answer_prompts, approved, serving, undo
+from tests.support.wrapping.pairing import describe_api, note_server, paired, remove_keys, table, tables
 from tests.support.wrapping.rules import add, rules
-from tests.testbeds.tools_mcp import Upstream, tool
 
 PAIRS = [
     ("update_card card_id title?", "get_card id", "update id=card_id"),
@@ -57,60 +56,10 @@ PAIRS = [
     ("create_card card_id title", "get_card card_id", ""),
     ("crm_update_user id name", "chat_get_user id", ""),
 ]
-KEY = {"id": {"type": "integer"}}
-NOTE = KEY | {"text": {"type": "string"}}
-
-
-def table(mode, signature, /, **properties):
-    name, *arguments = signature.split()
-    properties = {each.rstrip("?"): {"type": "string"} for each in arguments} | properties
-    schema = {"properties": properties, "required": [each for each in arguments if not each.endswith("?")]}
-    return {"mode": mode, "tool": name, "input_schema": json.dumps(schema)}
 
 
 def pairs_of(write, read):
     return [pair.table() for pair in guess_pairs({"write": write, "read": read}).get("write", ())]
-
-
-def tables(desk):
-    return tomllib.loads((desk.home / "intents/notes.toml").read_text())["tools"]
-
-
-def paired(desk):
-    return {name for name, each in tables(desk).items() if "pair" in each}
-
-
-def remove_keys(desk, *keys):
-    file = desk.home / "intents/notes.toml"
-    lines = file.read_text().splitlines(keepends=True)
-    file.write_text("".join(line for line in lines if line.partition(" = ")[0] not in keys))
-
-
-def note_server(tmp_path, *, is_marked=True):
-    upstream = Upstream(
-        tmp_path / "server",
-        tool("get_note", KEY, read_only=is_marked, required=["id"]),
-        tool("update_note", NOTE, required=["id"]),
-        tool("delete_note", KEY, required=["id"]),
-    )
-    upstream.answer_with(json.dumps({"id": 1, "title": "Shopping", "text": "Tea"}))
-    return upstream
-
-
-def describe_api(tmp_path, url="https://notes.example"):
-    note = {"content": {"application/json": {"schema": {"properties": NOTE}}}}
-    text = {"content": {"application/json": {"schema": {"properties": {"text": {}}}}}}
-    write = {"requestBody": note, "responses": {"200": note}}
-    item = {method: {"operationId": f"{method}_note", **write} for method in ("put", "patch")}
-    item |= {"get": {"operationId": "get_note", "responses": {"200": note}}, "delete": {"operationId": "delete_note"}}
-    paths = {
-        "/notes/": {"post": {"operationId": "create_note", **write}},
-        "/notes/{id}/": item,
-        "/notes/{id}/text": {"put": {"operationId": "set_text", "requestBody": text}},
-        "/notes/{note}/tags/{id}": {"delete": {"operationId": "untag"}},
-    }
-    (file := tmp_path / "api.json").write_text(json.dumps({"openapi": "3.0.3", "paths": paths}))
-    return "notes", "--openapi", str(file), "--url", url
 
 
 @pytest.mark.parametrize(("write", "read", "expected"), PAIRS)

@@ -8,7 +8,7 @@ from server.wrapping._pairing.guess import guess_pairs
 from server.wrapping._pairing.notes import abilities, mode_advice
 from server.wrapping._source import SourceTool
 from server.wrapping._suggestions import suggest
-from tests.server.wrapping.test_pairing import table
+from tests.support.wrapping.pairing import table
 
 TEXT = {"type": "string"}
 DATE = {"type": "string", "format": "date-time"}
