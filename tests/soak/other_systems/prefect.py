@@ -13,6 +13,8 @@ from tests.support.wrapping.jobs.rest import Objects, fields
 from tests.testbeds.third_party.servers import _serving
 
 COLLECTIONS = ("deployments", "variables", "work_queues", "block_documents")
+START_MAX_S = 600
+"""Its first start runs all of its migrations, which takes minutes on a busy machine."""
 OFFLINE = {"PREFECT_SERVER_ANALYTICS_ENABLED": "false", "DO_NOT_TRACK": "1"}
 
 
@@ -85,6 +87,7 @@ def _jobs(client):
 
 @contextlib.contextmanager
 def prefect(folder, monkeypatch):
+    monkeypatch.setattr("tests.testbeds.third_party.servers.START_MAX_S", START_MAX_S)
     port = free_port()
     program = installed(("prefect==3.10.0",)).with_name("prefect")
     command = [program, "server", "start", "--host", "127.0.0.1", "--port", str(port), "--no-services", "--no-ui"]
