@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, Protocol
 
-from execution.core._calls import shown_values, undo_limits
+from execution.core._calls import shown_values
 from execution.core._calls.order import WriteOrder
 from execution.core._plans import groups
 from execution.core._plans.readiness import Readiness
@@ -120,7 +120,7 @@ class UndoOutlook:
     @property
     def is_limited(self) -> bool:
         """Whether it has an undo that may not restore everything. The note says what."""
-        return undo_limits.is_limited(self.note)
+        return shown_values.is_limited(self.note)
 
 
 class UndoSupport(Protocol):

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from execution.core._calls import shown_values, undo_limits
+from execution.core._calls import shown_values
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.requests import NamedRequest
 from execution.core._plans.references import Reference
@@ -370,7 +370,7 @@ class CallView:
     @property
     def has_limited_undo(self) -> bool:
         """Whether its undo may not restore everything. `undo_note` says what."""
-        return undo_limits.is_limited(self.undo_note)
+        return shown_values.is_limited(self.undo_note)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,10 +9,9 @@ from execution.admission._planner import business_key
 from execution.admission._requests import resolve_object
 from execution.catalog import Catalog, RepeatSupport
 from execution.core._agent_withdrawal import is_withdrawn_by_agent
-from execution.core._calls.batches import runs_in_batches
+from execution.core._calls.batches import has_skipped_some, runs_in_batches, shortfall_of
 from execution.core._calls.losses import is_lost
 from execution.core._calls.objects import is_title_hash, stored_objects
-from execution.core._calls.shortfall import has_skipped_some, shortfall_of
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint

@@ -67,7 +67,7 @@ from execution.core._calls.check_fields import (
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
-from execution.core._calls.undo_limits import LIMITED
+from execution.core._calls.shown_values import LIMITED
 from execution.core._decisions.outage import is_outage
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._plans.projection import Projection, active_projection

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from execution.api.redaction import mask_secrets
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.groups import link_of, progress_of
 from execution.core.command import parse_params, receipt_from_json
 from execution.core.events import canonical

@@ -26,7 +26,7 @@ from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo
 from execution.api._undo_guard import context_of
 from execution.api.model import Check, Intent
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical

@@ -11,7 +11,7 @@ from functools import partial
 from execution.api._saved_secrets import decrypted, protected_readings
 from execution.api._watch import Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Readings, is_same_state, to_document
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext

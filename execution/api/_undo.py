@@ -25,8 +25,8 @@ from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._calls.attachments import full_receipt, is_erased, unsealed_plan
 from execution.core._calls.batches import has_left_some_for_later, has_stopped_early, runs_in_batches
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.existing import steps_found_existing, was_already_there
-from execution.core._calls.preview_data import PreviewData
 from execution.core._calls.readings import from_document, is_same_state
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import has_tool_error

@@ -17,7 +17,7 @@ from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import (
     CURRENT,
     STATE_UNCLEAR,

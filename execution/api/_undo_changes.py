@@ -10,7 +10,7 @@ from execution.api._change_results import stored_changes
 from execution.api._watch import UndoContext
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.text._plurals import plural
 from execution.views._change_lists import PLAIN_KIND
 from execution.views.titles import shorten_title

@@ -12,8 +12,7 @@ from execution.api._saved_secrets import decrypted_values
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, never_saved, secrets_of
 from execution.core._calls.attachments import unsealed_plan
-from execution.core._calls.check_fields import STATE_FIELD
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import STATE_FIELD, PreviewData
 from execution.core._calls.readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.states import State

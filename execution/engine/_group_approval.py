@@ -18,7 +18,7 @@ from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
 from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._decisions.apply import record_message
 from execution.core._decisions.schedules import signed_renewal_ms
 from execution.core._plans.groups import (

@@ -15,8 +15,7 @@ from _remit.progress import report_progress
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import SALT, unsealed_plan
-from execution.core._calls.check_fields import DIFF_FIELD
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import DIFF_FIELD, PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.refusals import REFUSALS
 from execution.core._decisions.outage import is_outage

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
 
 from execution.catalog import CatalogEntry, UndoOutlook
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.undo_projection import may_be_same_name, may_be_within

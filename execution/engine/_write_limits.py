@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from capabilities._access_limits import NO_LIMITS
 from execution.core._calls.attachments import opened_receipt
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Command, parse_params
 from execution.core.definition import CheckFinding

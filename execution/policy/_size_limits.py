@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.core._calls.changes import ChangeAction
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.signed_changes import signed_changes
 from execution.policy._rule_facts import preview_facts
 

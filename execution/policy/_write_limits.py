@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 from capabilities._access_limits import NO_LIMITS, AccessLimits, common_names
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core.command import Command
 from execution.core.outcomes import Receipt
 

@@ -15,8 +15,8 @@ from execution.core._calls.batches import (
     progress_in,
     recorded_progress,
     runs_in_batches,
+    shortfall_of,
 )
-from execution.core._calls.shortfall import shortfall_of
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import PARTLY_DONE
 from execution.core.command import SagaState, parse_receipt

@@ -11,7 +11,7 @@ from uuid import UUID
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import Change, ChangeAction, ChangeValue, field_json
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt

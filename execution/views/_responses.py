@@ -10,11 +10,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from execution.core._calls.attachments import SEALED, AttachmentKind, full_receipt
-from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.batches import SHORTFALL, has_stopped_early
 from execution.core._calls.check_fields import DELETED_FIELD
 from execution.core._calls.media import split_media
 from execution.core._calls.read_back import NEW_KEYS
-from execution.core._calls.shortfall import SHORTFALL
 from execution.core._calls.tools import TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import BusinessKey, marker

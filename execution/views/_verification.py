@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
+from execution.core._calls.batches import shortfall_of
 from execution.core._calls.existing import steps_found_existing
 from execution.core._calls.losses import is_lost
-from execution.core._calls.shortfall import shortfall_of
 from execution.core.command import SagaState
 from execution.views._read_back import was_stored_differently
 from execution.views.messages import presenter_of

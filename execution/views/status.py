@@ -19,9 +19,8 @@ from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
 from execution.core._calls.attachments import is_erased, unsealed_saga
-from execution.core._calls.batches import has_stopped_early, runs_in_batches
+from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
 from execution.core._calls.requests import reason_of, request_id_of
-from execution.core._calls.shortfall import has_skipped_some
 from execution.core._decisions.outage import is_outage
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core._calls.changes import Change, ChangeAction
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import undoes
 from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.request import CustomApprovalScreen

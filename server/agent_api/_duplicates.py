@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from execution.core._calls.shortfall import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME
 from execution.proposal import AcceptedProposal, CommandView
 from server.agent_api._repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus

@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from execution.core._calls.changes import Change, ChangeAction, ChangeValue, DecimalText, is_decimal
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 
 PACKED_BYTES_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = (1_000, 100, 10)

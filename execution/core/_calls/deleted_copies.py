@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from execution.core._calls.all_changes import PACKED_BYTES_MAX
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 
 
 def pack_copy(value: Any) -> dict[str, str]:

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final
 
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 
 _OUTDATED_RESULT: Final = ContextVar[Mapping[str, Any] | None]("outdated_result", default=None)
 

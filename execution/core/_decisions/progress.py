@@ -14,8 +14,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
+from execution.core._calls.batches import SKIPPED_SOME, shortfall_of
 from execution.core._calls.lost_values import VALUES_LOST, has_lost_values
-from execution.core._calls.shortfall import SKIPPED_SOME, shortfall_of
 from execution.core._decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
 from execution.core._decisions.compensation import (
     abandon_saga,

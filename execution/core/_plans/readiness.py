@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any, ClassVar, Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.groups import listed_calls
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.events import canonical

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from execution.core._calls.changes import ChangeAction, ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.readiness import startup_in
 
 UNDO_FIRST: Final = "undo_first"

@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, exists, func, select
 
-from execution.core._calls.batches import STOPPED_EARLY
-from execution.core._calls.shortfall import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._decisions.restored_steps import asks_whether_it_ran
 from execution.core.command import Command

@@ -14,9 +14,8 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, desc, exists, select, text, union_all
 
-from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.batches import has_skipped_some, has_stopped_early
 from execution.core._calls.lost_values import VALUES_LOST
-from execution.core._calls.shortfall import has_skipped_some
 from execution.core._plans.groups import is_group, link_of
 from execution.core._principals import PERSON
 from execution.core.command import Command

@@ -6,8 +6,7 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, case, func, select
 
-from execution.core._calls.batches import STOPPED_EARLY
-from execution.core._calls.shortfall import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._plans.groups import PARTLY_DONE
 from execution.core.states import State

@@ -10,9 +10,8 @@ from functools import partial
 from typing import Final
 
 from execution.core._calls.attachments import AGENT_REASON, full_params
-from execution.core._calls.batches import runs_in_batches
+from execution.core._calls.batches import runs_in_batches, shortfall_of
 from execution.core._calls.requests import request_id_of
-from execution.core._calls.shortfall import shortfall_of
 from execution.core._plans.groups import PARTLY_DONE, is_group, link_of, listed_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core._run_time import split_run_time

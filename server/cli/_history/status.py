@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
-from execution.core._calls.shortfall import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
 from server._history.lookup import find_status, saga_of

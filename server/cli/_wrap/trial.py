@@ -7,7 +7,7 @@ from typing import Final
 
 from rich.console import RenderableType
 
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from server._approvals.approvals import CustomApprovalScreen
 from server.authoring._trial import TrialReport
 from server.cli._approvals.view import quote_untrusted, render_cautions, render_custom_intent, render_summary

@@ -13,7 +13,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.core._calls.shortfall import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._decisions.restored_steps import STATE_CHANGED
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.verdicts import only_page_differs

@@ -21,7 +21,7 @@ from execution.api.model import Check, Compensation, Intent, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import Place
 from execution.core._calls.attachments import SEALED, opened_receipt, seal_receipt
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED

@@ -15,7 +15,7 @@ from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import CURRENT, Reading
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import Unprepared

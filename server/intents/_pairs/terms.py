@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 
 UNGUARDED_MAX: Final = 20
 """The page must name each field that is not guarded. If more have changed, all stay guarded."""

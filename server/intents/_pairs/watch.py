@@ -11,7 +11,7 @@ from typing import Any, Final
 from _remit.progress import report_progress
 from adapters.upstream.responses import CallResponse
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title

@@ -6,7 +6,7 @@ A server that restarts, or the process of another worker, is back at its configu
 from __future__ import annotations
 
 from execution.api.model import Result
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import CONTEXT_SWITCHED
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared

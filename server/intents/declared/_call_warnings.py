@@ -8,7 +8,7 @@ from typing import Final
 
 from execution.api._compare import own_result
 from execution.api.model import Result
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.text._plurals import list_first
 from execution.views.titles import shorten_title
 from server.intents.declared._planned_reads import present_name, with_other_object

@@ -12,7 +12,7 @@ from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import CURRENT, Reading
 from execution.core._plans.projection import active_projection
 from execution.core.events import canonical

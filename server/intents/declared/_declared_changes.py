@@ -8,7 +8,7 @@ from typing import Any, Final
 from execution.api._change_results import stored_changes
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Reading
 from execution.text._lost_text import describe_loss
 from server.intents.declared._watch import object_name

@@ -9,7 +9,7 @@ from execution.api._undo import outlook_of
 from execution.api._watch import for_journal
 from execution.api.redaction import secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Readings
 from execution.core.events import canonical
 from server.intents.declared._inverse import DeclaredInverse

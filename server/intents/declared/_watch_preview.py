@@ -11,7 +11,7 @@ from execution.api._write_guard import state_field
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Reading
 from execution.core._plans.planned_objects import PlannedObjects
 from execution.core._plans.projection import active_projection

@@ -4,7 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from execution.core._calls import check_fields
-from execution.core._calls.preview_data import PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core.events import canonical
 
 KNOWN = [value for name, value in vars(check_fields).items() if name.endswith("_FIELD")]
