@@ -3,6 +3,7 @@
 import contextlib
 import hashlib
 import itertools
+import os
 import shutil
 import sqlite3
 import subprocess
@@ -125,7 +126,10 @@ def notes(folder, monkeypatch):
     program = installed(("basic-memory==0.24.1",), python=_python()).with_name("basic-memory")
     command = ["env", f"HOME={folder}", f"BASIC_MEMORY_HOME={store.root}", *OFFLINE, str(program), "mcp"]
     # The colleague's own server indexes the files that the jobs write, also while Remit's is not running.
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as indexer:
+    # It would index nothing if it saw pytest's variables.
+    with subprocess.Popen(
+        command, env={"PATH": os.defpath}, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
+    ) as indexer:
         try:
             store.write("work/Start.md", BODY)
             yield System(command=command, jobs=store.jobs())
