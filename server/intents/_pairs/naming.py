@@ -47,7 +47,7 @@ def _own_address(call: PairedCall) -> _Address | None:
     ]
     candidates.sort()
     noun_words = set(call.pair.noun.lower().split())
-    for suffixes in (ID_KEYS, ("name", "slug", "title", "path", *noun_words)):
+    for suffixes in (ID_KEYS, ("name", "slug", "title", *noun_words), ("path",)):
         for candidate in candidates:
             prefix = candidate.name.split("_")[:-1]
             concerns_noun = not prefix or not noun_words.isdisjoint(prefix)

@@ -173,3 +173,9 @@ def test_only_a_complete_list_proves_absence(listed, earlier_length, is_absent):
     else:
         with pytest.raises(NotShown, match="incomplete"):
             find_object(call, response(listed))
+
+
+def test_an_object_inside_a_file_is_not_named_by_the_file():
+    address = {"path": "${args.path}", "sheet": "${args.sheet}"}
+    call = call_with({"path": "budget.xlsx", "sheet": "Costs"}, noun="sheet", arguments=address)
+    assert find_object(call, response({"used_range": "A1:B3"})).name == "Costs"
