@@ -11,7 +11,7 @@ from operator import eq
 from typing import Final
 
 from execution.api._secrets.key_files import Span, credential_spans
-from execution.core._calls.placeholders import CREDENTIAL_MASK as CREDENTIAL_MASK
+from execution.core._calls.refusals import CREDENTIAL_MASK as CREDENTIAL_MASK
 
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar, cast
 
 from execution.api.redaction import contains_secret, mask_secrets, without_credentials
 from execution.core._calls.media import MEDIA_BYTES_MAX, Block, ToolOutput, join_media, split_media
-from execution.core._calls.placeholders import ATTACHMENT_MASK
+from execution.core._calls.refusals import ATTACHMENT_MASK
 from execution.core.outcomes import ExplainedOutcome
 from execution.ports._reads import RESULT_BYTES_MAX
 

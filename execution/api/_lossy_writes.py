@@ -11,8 +11,7 @@ from typing import Any, Final
 from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of, with_secret_patterns
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import CUT_OFF_FIELD, LOST_TEXT_FIELD
-from execution.core._calls.placeholders import CREDENTIAL_MASK, describe_placeholder
-from execution.core._calls.refusals import CUT_TEXT, MASK_WRITTEN_BACK, REFUSALS
+from execution.core._calls.refusals import CREDENTIAL_MASK, CUT_TEXT, MASK_WRITTEN_BACK, REFUSALS, describe_placeholder
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.text._cut_text import has_cut_mark, is_cut_copy, unmarked_cut

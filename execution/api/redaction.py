@@ -23,8 +23,8 @@ from execution.api._credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
 from execution.api._credentials import contains_credential, find_secrets, mask_credentials, mask_keys, mask_new_text
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
-from execution.core._calls.placeholders import MASK as MASK
-from execution.core._calls.placeholders import MASKS, WITHHELD
+from execution.core._calls.refusals import MASK as MASK
+from execution.core._calls.refusals import MASKS, WITHHELD
 from execution.core.outcomes import Receipt, Unprepared
 
 T = TypeVar("T")

@@ -24,7 +24,7 @@ from capabilities.issuer import RiskClass
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
 from execution.core._calls.check_fields import CUT_OFF_FIELD, GUARD_FIELD, NAME_FIELD, WARNING_FIELD
 from execution.core._calls.order import WriteOrder
-from execution.core._calls.placeholders import unchecked_placeholder
+from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes

@@ -15,7 +15,7 @@ from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.check_fields import DELETED_FIELD, UNSEEN_FIELD, WARNING_FIELD
 from execution.core._calls.member_order import ordered_arguments
-from execution.core._calls.placeholders import unchecked_placeholder
+from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import (

@@ -12,7 +12,7 @@ from execution.api._compare import DIFF_FIELD
 from execution.core._calls.attachments import AGENT_REASON
 from execution.core._calls.check_fields import CONTEXT_FIELD, LOST_TEXT_FIELD, OUTLOOK_FIELD, WARNING_FIELD
 from execution.core._calls.member_order import MEMBER_ORDER
-from execution.core._calls.placeholders import unchecked_placeholder
+from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import wrapped_tool_name

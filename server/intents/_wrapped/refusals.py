@@ -7,8 +7,7 @@ from typing import Any, Final
 
 from execution.api.model import secret_fields
 from execution.api.redaction import CREDENTIAL_MASK, masks_in
-from execution.core._calls.placeholders import has_cut_text
-from execution.core._calls.refusals import CUT_TEXT, REFUSALS
+from execution.core._calls.refusals import CUT_TEXT, REFUSALS, has_cut_text
 from execution.proposal import IntakeRefused
 from server.intents._wrapped.file import WrappedFile, WrappedTool
 from server.intents.declared.expressions import BadValue, condition_holds
