@@ -57,10 +57,10 @@ class Calendar:
         due, earlier = {"DUE": "20310204T090000Z"}, {"DUE": "20310202T090000Z"}
         return [
             self.job("change the room", "update_event", {"location": "Birch"}, {"LOCATION": "Birch"}, room, "Alder"),
-            self.job("reschedule", "update_event", later, moved, {"DTEND": "20310203T110000Z"}, "2031-02-03"),
+            self.job("reschedule", "update_event", later, moved, {"DTEND": "20310203T110000Z"}, "03T09"),
             self.job("edit the agenda", "update_event", {"description": "No"}, {"DESCRIPTION": "No"}, notes, "figures"),
             self.job("delete an event", "delete_event", {}, None, room, "Alder"),
-            self.job("postpone", "update_todo", {"due": later["start"]}, due, earlier, "2031-02-03"),
+            self.job("postpone", "update_todo", {"due": later["start"]}, due, earlier, "03T09"),
             self.job("complete", "complete_todo", {}, {"STATUS": "COMPLETED"}, {"STATUS": "CANCELLED"}, "NEEDS-ACTION"),
             self.job("delete a to-do", "delete_todo", {}, None, notes, "figures"),
         ]

@@ -61,26 +61,24 @@ def _jobs(client):
         client, "block_documents", "warehouse", seed | {"data": {"host": "alder", "user": "loader"}}, fields("data")
     )
 
-    update = "update_deployment_deployments_id_patch"
+    update = "update_deployment"
     mine, text, value = {"description": "Mine"}, {"description": "Loads all"}, {"value": "us-east"}
     limit = _job(
         deployments, "limit runs", update, {"concurrency_limit": 3}, {"limit": 3}, {"concurrency_limit": 9}, "4711"
     )
     merged = {"data": {"host": "birch", "user": "loader"}}
-    update_block = "update_block_document_data_block_documents_id_patch"
+    update_block = "update_block_document_data"
     block = _job(
         blocks, "edit a block", update_block, {"data": {"host": "birch"}}, merged, {"data": {"host": "mine"}}, "alder"
     )
-    queue = _job(queues, "delete a queue", "delete_work_queue_work_queues_id_delete", None, None, mine, "Slow runs")
+    queue = _job(queues, "delete a queue", "delete_work_queue", None, None, mine, "Slow runs")
     return [
         _job(deployments, "describe", update, text, text, mine, "Loads the orders"),
         limit,
-        _job(
-            variables, "set a variable", "update_variable_variables_id_patch", value, value, {"value": "x"}, "eu-west"
-        ),
+        _job(variables, "set a variable", "update_variable", value, value, {"value": "x"}, "eu-west"),
         replace(block, kept="loader"),
-        _job(deployments, "delete a deployment", "delete_deployment_deployments_id_delete", None, None, mine, "orders"),
-        _job(variables, "delete a variable", "delete_variable_variables_id_delete", None, None, value, "eu-west"),
+        _job(deployments, "delete a deployment", "delete_deployment", None, None, mine, "orders"),
+        _job(variables, "delete a variable", "delete_variable", None, None, value, "eu-west"),
         replace(queue, meanwhile=poll),
     ]
 
