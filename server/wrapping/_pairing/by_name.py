@@ -14,7 +14,7 @@ from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.by_list import find_keys, is_list, is_plural, match_list, member_key, widest_values
 from server.wrapping._pairing.matches import WHOLE_OBJECT, Match, identifies, match_read, object_nouns
 from server.wrapping._pairing.pair import Action, Pair
-from server.wrapping._pairing.parts import acts_on, changes_part, mentions
+from server.wrapping._pairing.parts import acts_on, changes_existing, changes_part, mentions
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import (
     ADDS,
@@ -79,7 +79,7 @@ def pairs_by_name(write: Signature, reads: list[Signature], tools: list[Signatur
     reads = [read for read in reads if read.system == write.system]
     matches = [match for read in filter(is_getter, reads) if (match := match_read(write, read))]
     candidates = [_Candidate(match, effect) for match in matches if (effect := _effect(match, tools))]
-    candidates += [found for read in filter(is_list, reads) if (found := _in_list(write, read))]
+    candidates += [found for read in filter(is_list, reads) if (found := _in_list(write, read, tools))]
     if not candidates:
         return []
     best = max(candidates, key=_rank)
@@ -109,7 +109,7 @@ def _effect(match: Match, tools: list[Signature]) -> _Effect | None:
     return _Effect.CONCERNS if is_related and match.has_opaque_key else None
 
 
-def _in_list(write: Signature, read: Signature) -> _Candidate | None:
+def _in_list(write: Signature, read: Signature, tools: list[Signature]) -> _Candidate | None:
     nouns = singulars(read.phrase.nouns)
     own = singulars(write.phrase.nouns)
     # `delete_project`, described as "Delete a cloud project", fits `list_cloud_projects`, but not a list of other ones.
@@ -123,7 +123,7 @@ def _in_list(write: Signature, read: Signature) -> _Candidate | None:
     others = [each for each in match.unused if each is not key]
     if any(each.is_required and each.words[-1] in OPAQUE_KEYS for each in others):
         return None
-    if acts_on(write, nouns):
+    if acts_on(write, nouns) or _changes_part_of_member(match, nouns, key, tools):
         return _Candidate(match, _Effect.CHANGES_PART, key)
     if not set(own) <= {*nouns, *_argument_words(write)} or own[-1] != nouns[-1]:
         return None
@@ -132,6 +132,12 @@ def _in_list(write: Signature, read: Signature) -> _Candidate | None:
     if _sets_values(match) and others:
         return _Candidate(match, _Effect.CHANGES_PART if _writes_within(match) else _Effect.SETS_FIELDS, key)
     return None
+
+
+def _changes_part_of_member(match: Match, nouns: Words, key: Argument, tools: list[Signature]) -> bool:
+    """Whether it is like `remove_recipe_tag(recipe_id, tag)`. A bare `id` could be that of the part."""
+    names_part = singulars(match.write.phrase.nouns)[-1] != nouns[-1]
+    return names_part and nouns[-1] in key.words and changes_existing(match, tools)
 
 
 def _argument_words(write: Signature) -> set[str]:

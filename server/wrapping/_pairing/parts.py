@@ -51,7 +51,7 @@ def changes_part(match: Match, tools: list[Signature]) -> bool:
     if is_named and acts_on(write, match.nouns):
         return True
     part = part_nouns(match)
-    if not _changes_existing(match, tools) or _has_own_id(match, part):
+    if not changes_existing(match, tools) or _has_own_id(match, part):
         return False
     if is_named and not part:
         return True
@@ -72,7 +72,7 @@ def _changes_in_place(write: Signature, verb: str) -> bool:
     return singular(verb) == verb and verbs.isdisjoint(LEAVES_OBJECT | GETS | (ADDS - INSERTS))
 
 
-def _changes_existing(match: Match, tools: list[Signature]) -> bool:
+def changes_existing(match: Match, tools: list[Signature]) -> bool:
     write = match.write
     verb = write.phrase.verb
     if not verb:

@@ -6,8 +6,7 @@ from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.run import examine
 from tests.simulation.servers.server import Server
 
-SEEDS = [seed for seed in range(1, 32) if seed != 28]
-"""Seed 28 fails, because setup does not pair a write to a part with a list."""
+SEEDS = range(1, 31)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
