@@ -13,6 +13,7 @@ _EXPECTS: Final = ("expected", "if", "match")
 _DESCRIBES_CONDITION: Final = re.compile(
     r"(?i)must (\w+ ){0,3}match|(not|n't) match|optimistic|concurren|precondition|only if (it|the)\b.* (still|match)"
 )
+_OWNER: Final = re.compile(r"\bthat (?:\w+ ){0,4}([A-Za-z]+) must match")
 _NAMES_NEXT_VERSION: Final = re.compile(
     r"(?i)increment|plus one|\+ ?1\b|next (version|revision)|new (version|revision)"
 )
@@ -40,8 +41,13 @@ def names_version(words: Words, *, is_number: bool) -> bool:
     return words in (("sha",), ("rev",), ("etag",)) or bool(expected_field(" ".join(words), ""))
 
 
-def likely_expression(subject: Words) -> str:
-    """Return an expression for that field in an object whose schema is unknown."""
+def likely_expression(subject: Words, description: str) -> str:
+    """Return an expression for that field in an object whose schema is unknown.
+
+    A `sha` that "the head must match" may be `head.sha`.
+    """
     first, *rest = subject
     spellings = ["_".join(subject), "".join([first, *map(str.capitalize, rest)]), ".".join(subject)]
+    if owner := _OWNER.search(description):
+        spellings.append(f"{owner[1].lower()}.{spellings[0]}")
     return " || ".join(dict.fromkeys(spellings))

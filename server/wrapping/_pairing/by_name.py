@@ -306,9 +306,11 @@ def _object_conditions(match: Match, tools: list[Signature]) -> Iterator[str]:
 
 
 def _preconditions(match: Match) -> dict[str, str]:
-    optional = [each for each in match.unused if not each.is_required]
-    subjects = {".".join(each.path): expected_field(each.path[-1], each.description) for each in optional}
-    return {name: likely_expression(subject) for name, subject in subjects.items() if subject}
+    conditions = {}
+    for each in match.unused:
+        if not each.is_required and (subject := expected_field(each.path[-1], each.description)):
+            conditions[".".join(each.path)] = likely_expression(subject, each.description)
+    return conditions
 
 
 def _by_mode(pair: Pair, match: Match) -> Iterator[Pair]:
