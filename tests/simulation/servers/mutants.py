@@ -194,7 +194,7 @@ def does_not_read_back_an_undo(patch):
 
 @mutant(Invariant.PROMISE_HOLDS, "update", undo_event=Event.NOTHING, habits=[Habit.EMPTIES_OTHERS])
 def does_not_compare_the_other_fields_after_an_undo(patch):
-    patch.setattr(intent._PairedUndoBinding, "_still_lost", lambda *_: {})
+    patch.setattr(intent._PairedUndoBinding, "_remaining_differences", lambda *_: {})
 
 
 # What keeps the guards from being a nuisance
