@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from execution.api._change_results import stored_changes
 from execution.api._compare import describe_object, describe_write, own_result
@@ -17,8 +17,9 @@ from execution.catalog import UndoOutlook
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import CURRENT, Reading
+from execution.core._calls.refusals import CUT_TEXT, has_cut_text
 from execution.core._plans.projection import active_projection
-from execution.core.outcomes import Unprepared
+from execution.core.outcomes import FailureClass, Unprepared
 from execution.engine._rollback_promises import NOT_READ
 from execution.text._plurals import plural
 from execution.views.titles import shorten_title
@@ -109,9 +110,17 @@ def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse
 def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
     problem = f"Remit could not read the {call.pair.noun}, because {reason}"
     if call.pair.is_guarded:
+        _refuse_uncompared_cut_text(call, call.given, ctx)
         return _unguarded(call, ctx, problem)
     unknown = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
     return PreviewData(changes_json=_as_json(ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED)), ctx))
+
+
+def _refuse_uncompared_cut_text(call: PairedCall, values: Any, ctx: DeclaredContext) -> None:
+    """Without the text that it replaces, only its form shows that a read has shortened a text. Raises Unprepared."""
+    is_first_preview = ctx.step not in ctx.results and PLANNED not in ctx.results
+    if is_first_preview and not call.tool.allows_masks and has_cut_text(values):
+        raise Unprepared(FailureClass.BUSINESS, CUT_TEXT)
 
 
 def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str) -> PreviewData:
@@ -165,6 +174,7 @@ def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
 
 
 def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
+    _refuse_uncompared_cut_text(state.call, list(state.unread.values()), ctx)
     readings = state.readings()
     reading = readings[CURRENT]
     earlier = after_earlier_calls(state, ctx.place)

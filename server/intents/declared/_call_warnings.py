@@ -32,7 +32,9 @@ async def with_warnings(declaration: Declaration, preview: Preview | None, ctx: 
         return result
     data = result.data if isinstance(result, Result) else {}
     found = PreviewData.of(data)
-    text = " ".join(filter(None, (found.warning, *warnings)))
+    # A check that has nothing to compare returns its signed result, which has these warnings already.
+    added = [each for each in warnings if each not in (found.warning or "")]
+    text = " ".join(filter(None, (found.warning, *added)))
     return own_result(ctx, replace(found, warning=text).stored())
 
 

@@ -137,3 +137,19 @@ async def test_passing_errors_neither_end_a_call_nor_hide_its_write(desk, tracke
 
         tracker.set(write_result="Error: 504 Gateway Timeout", edits_during_write={"2": {"body": ISSUE["body"]}})
         assert (await agent.run(*update(2, body="New")))["state"] == "TOOL_ERROR"
+
+
+async def test_a_shortened_text_is_refused_also_where_no_diff_compares_it(desk, tracker):
+    cut = "Step one. " * 1000 + "[cut]"
+    async with serving(desk) as agent:
+        assert (await agent.propose(*update(1, note=cut)))["error_code"] == "cut_text"
+        tracker.set(read_result="Error: no access")
+        assert (await agent.propose(*update(1, body=cut)))["error_code"] == "cut_text"
+    assert set(tracker.calls()) == {"get_issue"}
+
+
+async def test_a_warning_does_not_stop_a_call_that_only_names_its_object(desk, tracker):
+    desk.edit("bugs", "add_comment", warn=[{"message": "Customers can read this."}])
+    async with serving(desk) as agent:
+        assert (await agent.run(*comment(1)))["state"] == "SUCCESS"
+        assert page(agent).count("Customers can read this.") == 1
