@@ -58,8 +58,9 @@ async def test_a_plan_stops_at_the_first_replacement_that_fails_and_raises_an_al
         assert "Call 2 did not become ready. A container keeps crashing." in ended["say_to_user"]
         assert ready_images(shop) == ["web:1", "web:1"]
         at = _SERVING[desk.home][0]
-        [alert] = await claim_due_alerts(at, at.clock.now_ms() + 120_000)
-        assert (alert.kind, alert.pages[0][-1]) == ("commands.stuck", ended["command_id"])
+        alerts = await claim_due_alerts(at, at.clock.now_ms() + 120_000)
+        assert [each.kind for each in alerts] == ["commands.stuck", "commands.failed"]
+        assert {each.pages[0][-1] for each in alerts} == {ended["command_id"]}
 
 
 async def test_a_rollback_says_that_a_broken_pod_of_a_stateful_set_must_be_deleted(desk, shop):

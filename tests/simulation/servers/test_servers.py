@@ -6,7 +6,7 @@ from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.run import examine
 from tests.simulation.servers.server import Server
 
-SEEDS = range(1, 31)
+SEEDS = range(1, 32)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
