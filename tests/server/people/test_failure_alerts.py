@@ -13,10 +13,14 @@ from server.jobs.digest import TURN_S, WRITTEN_WITHIN_MS, claim_due_alerts
 from tests.server.people.conftest import in_both, rename
 
 
-def change_row(team, system="shop"):
-    """Make a waiting rename fail."""
-    with contextlib.closing(sqlite3.connect(team.desk.home.parent / f"{system}.db")) as db:
-        db.executescript("UPDATE customer SET name = name || '!'")
+async def change_row(team, system="shop"):
+    """Make a waiting rename fail. The worker needs this event loop to release a lock, so the edit waits in a thread."""
+
+    def edit():
+        with contextlib.closing(sqlite3.connect(team.desk.home.parent / f"{system}.db", timeout=60)) as db:
+            db.executescript("UPDATE customer SET name = name || '!'")
+
+    await asyncio.to_thread(edit)
 
 
 def before_each_write(monkeypatch, action):
@@ -44,7 +48,7 @@ async def assert_repeats_status(team, line, status):
 
 
 async def test_changes_that_a_rule_approved_and_that_fail_at_once_make_one_alert(team, monkeypatch):
-    before_each_write(monkeypatch, lambda: asyncio.to_thread(change_row, team))
+    before_each_write(monkeypatch, lambda: change_row(team))
     await team.add_rule("ann", "renames")
     agent = await team.agent("helper")
     statuses = [await agent.ended(await agent.propose("shop_sql", rename("Al", row))) for row in (1, 2)]
@@ -60,7 +64,7 @@ async def test_changes_that_a_rule_approved_and_that_fail_at_once_make_one_alert
 async def test_a_plan_that_stops_at_its_second_call_is_announced(team):
     agent = await team.agent("helper")
     status = await agent.plan(*in_both("Al"))
-    change_row(team, "crm")
+    await change_row(team, "crm")
     assert await team.approve("ann", status) is None
     status = await agent.settled(status)
     (alert,) = await failure_alerts(team)
@@ -75,7 +79,7 @@ async def test_approve_prints_the_outcome_in_a_terminal_and_only_that_replaces_t
     monkeypatch.setattr("server.cli._approvals.outcome.WAIT_S", 60)
     agent = await team.agent("helper")
     status = await agent.propose("shop_sql", rename("Al"))
-    change_row(team)
+    await change_row(team)
 
     approved = await approve_in_text(team, status)
     assert (await agent.settled(status))["state"] == "FAILED"
@@ -91,7 +95,7 @@ async def test_a_failure_that_comes_after_the_terminals_wait_is_announced(team, 
     has_left = asyncio.Event()
     before_each_write(monkeypatch, has_left.wait)
     assert "remit watch" in (await approve_in_text(team, status)).stdout
-    change_row(team)
+    await change_row(team)
     has_left.set()
     assert (await agent.ended(status))["state"] == "FAILED"
     assert len(await failure_alerts(team)) == 1
