@@ -2,6 +2,7 @@
 
 import base64
 import json
+import tomllib
 
 import pytest
 
@@ -134,7 +135,9 @@ async def test_a_page_says_if_it_shows_only_part_of_a_list(desk, api, tmp_path, 
     file = tmp_path / "api.json"
     file.write_text(json.dumps({"openapi": "3.0.3", "paths": paths}))
     await desk.wrapped("studio", "--openapi", str(file), "--url", api.url)
-    desk.edit("studio", "clear", **keys)
+    # The header only makes the calls differ. As an unexplained option, it would have a warning of its own.
+    pair = tomllib.loads((desk.home / "intents/studio.toml").read_text())["tools"]["clear"]["pair"]
+    desk.edit("studio", "clear", pair=pair | {"ignore": ["case"]}, **keys)
     async with serving(desk) as agent:
         for name, (response, expected) in LISTS.items():
             api.routes |= {"GET /tasks": response, "DELETE /tasks": (204, "")}
