@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from execution.core._calls.readings import CURRENT, Reading, Readings
-from server.intents._pairs.call import PairedCall
+from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
@@ -24,7 +24,7 @@ from server.intents.declared._fields.references import (
     title_of,
     values_at,
 )
-from server.intents.declared._fields.steady import embeds_others, without_relative_times
+from server.intents.declared._fields.steady import embeds_others, steady, without_relative_times
 from server.intents.declared._fields.values import WrittenField
 from server.intents.declared._schema_fields import FieldPath
 from server.intents.declared.expressions import BadValue, evaluate
@@ -127,7 +127,9 @@ class ObjectState:
     @cached_property
     def lasting_ids(self) -> dict[str, Any]:
         """The IDs that no other object can get. A small number in the call's address may be a position in a list."""
-        if opaque := {name: value for name, value in self.ids.items() if is_opaque_id(value)}:
+        # A UUID under another name may be that of the object's project, so it is guarded but proves nothing.
+        own_ids = {name: value for name, value in self.ids.items() if name in ID_KEYS}
+        if opaque := {name: value for name, value in own_ids.items() if is_opaque_id(value)}:
             return opaque
         address = set(map(str, self.call.identity.values()))
         is_global = "id" in self.ids and str(self.ids["id"]) not in address
@@ -146,7 +148,9 @@ class ObjectState:
     @property
     def guarded_name(self) -> str:
         """A lasting ID tells a renamed object from another one. Without it, only the name can."""
-        has_lasting_address = any(map(is_opaque_id, self.call.identity.values())) and not self.ids
+        has_lasting_address = any(map(is_opaque_id, self.call.identity.values())) and self.ids.keys().isdisjoint(
+            ID_KEYS
+        )
         if self.lasting_ids or has_lasting_address:
             return ""
         return without_relative_times(self.name)
@@ -177,9 +181,14 @@ class ObjectState:
         # These come last, because they stay guarded whatever the terms leave out.
         for label, value in (*self.declared_values.items(), *self.written_values.items()):
             values[label if values.get(label, value) == value else f"{label} "] = value
-        if ids := self.lasting_ids or self.ids:
-            values[IDS_LABEL] = dict(ids)
+        if ids := self.lasting_ids or self._steady_ids:
+            values[IDS_LABEL] = ids
         return values
+
+    @property
+    def _steady_ids(self) -> dict[str, Any]:
+        """A version or the ID of a request can be a UUID too."""
+        return {name: value for name, value in steady(dict(self.ids)).items() if not is_version(name, value)}
 
     @property
     def guarded_with_name(self) -> dict[str, Any]:

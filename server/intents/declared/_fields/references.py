@@ -10,6 +10,7 @@ NUMBER_KEYS: Final = ("number", "iid", "index")
 ID_KEYS: Final = ("id", "uuid", "uid", "gid", "pk", "accountid", *NUMBER_KEYS, "key", "identifier")
 HANDLE_KEYS: Final = ("login", "username", "name", "key", "slug", "title", "displayname", "email", "emailaddress")
 _TITLE_KEYS: Final = ("title", "summary", "subject", "login", "username", "name", "displayname", "label", "email")
+_UUID: Final = re.compile(r"(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OPAQUE_ID: Final = re.compile(r"\d+|(?=.*\d)[\w:-]{16,}")
 
 
@@ -45,9 +46,15 @@ def values_at(item: Any, keys: Sequence[str]) -> list[Any]:
     return [members[key] for key in keys if key in members]
 
 
+def _is_uuid(value: Any) -> bool:
+    return isinstance(value, str) and _UUID.fullmatch(value) is not None
+
+
 def ids_of(item: Any) -> dict[str, Any]:
-    """Return an object's own IDs by their plain names."""
-    return {key: found[0] for key in ID_KEYS if (found := values_at(item, [key]))}
+    """Return an object's IDs by their plain names. A UUID under any other name may be its own too."""
+    ids = {key: found[0] for key in ID_KEYS if (found := values_at(item, [key]))}
+    members = item.items() if isinstance(item, dict) else ()
+    return ids | {name: value for name, value in members if _is_uuid(value) and plain_name(name) not in ids}
 
 
 def identity_of(item: Any) -> Any:

@@ -179,3 +179,13 @@ def test_an_object_inside_a_file_is_not_named_by_the_file():
     address = {"path": "${args.path}", "sheet": "${args.sheet}"}
     call = call_with({"path": "budget.xlsx", "sheet": "Costs"}, noun="sheet", arguments=address)
     assert find_object(call, response({"used_range": "A1:B3"})).name == "Costs"
+
+
+@pytest.mark.parametrize(("name", "is_guarded"), [("ref", True), ("etag", False), ("requestId", False)])
+def test_a_uuid_under_an_unknown_name_tells_two_objects_apart(name, is_guarded):
+    def guarded(digit):
+        call = call_with({"text": "New"})
+        found = find_object(call, response({"id": 2, "text": "Old", name: f"{digit * 8}-0000-4000-8000-{'0' * 12}"}))
+        return ObjectState(call, found.item, ids=found.ids).guarded
+
+    assert (guarded("a") != guarded("b")) == is_guarded
