@@ -48,18 +48,25 @@ WHERE datname = current_database() AND backend_type = 'client backend' AND pid <
 
 
 @pytest.fixture
-def steps(monkeypatch):
+def steps_at_once():
+    return 20
+
+
+@pytest.fixture
+def steps(monkeypatch, steps_at_once):
     """Count the steps of every SQLite connection, by the beginning of the statement."""
     counted, connect = Counter(), sqlite3.connect
 
     def counting(*arguments, **options):
         conn, running = connect(*arguments, **options), [""]
+        # A busy machine opens another reader at any time. Loading the schema is not the work of its first query.
+        conn.execute("SELECT count(*) FROM sqlite_master").fetchall()
         conn.set_trace_callback(lambda statement: running.__setitem__(0, statement.partition("'")[0][-200:]))
 
         def count():
-            counted[running[0]] += 20
+            counted[running[0]] += steps_at_once
 
-        conn.set_progress_handler(count, 20)
+        conn.set_progress_handler(count, steps_at_once)
         return conn
 
     monkeypatch.setattr(sqlite3, "connect", counting)
@@ -247,6 +254,7 @@ async def test_the_inbox_and_lookups_do_not_read_earlier_calls(steps, shop):
     assert growth(*work) == []
 
 
+@pytest.mark.parametrize("steps_at_once", [1], ids=["exactly"])  # some lookups take only 200 steps
 @pytest.mark.parametrize("on_postgresql", [False, pytest.param(True, marks=pytest.mark.services)])
 async def test_searches_metrics_rule_lists_and_edit_lookups_do_not_grow(steps, tmp_path, request, on_postgresql):
     url, work = request.getfixturevalue("postgres_url") if on_postgresql else None, {}
