@@ -1,5 +1,6 @@
 """What is previewed, written and undone in the same way on several databases."""
 
+import base64
 import json
 
 import pytest
@@ -454,7 +455,8 @@ async def test_the_marker_answers_repeats_and_its_rows_need_the_key_and_expire(s
     ((summary, payload),) = shop.db.sql(f"SELECT summary, payload FROM {marker}")
     recorded = {"inserted": 0, "updated": 0, "deleted": 1, "command": deleted.call.command_id, "undone": False}
     assert json.loads(summary) == recorded
-    assert b"Bob" not in payload
+    assert payload.startswith(b"gAAAAA"), "a Fernet token"
+    assert b'"Bob"' not in payload + base64.urlsafe_b64decode(payload)
 
     other = await shop.run("UPDATE account SET balance = 1 WHERE id = 1")
     object.__setattr__(other.call, "saved", deleted.call.saved)
