@@ -44,7 +44,7 @@ def acts_on(write: Signature, nouns: Words) -> bool:
 def changes_part(match: Match, tools: list[Signature]) -> bool:
     """`tools` are all the tools of the server, in any mode."""
     write = match.write
-    if write.is_unclear or not match.is_addressed or _has_ambiguous_key(match):
+    if write.is_unclear or not match.is_addressed or _has_ambiguous_key(match, tools):
         return False
     own = singulars(write.phrase.nouns)
     is_named = set(match.nouns) <= set(own)
@@ -91,7 +91,7 @@ def _removes_by_value(other: Signature, addition: Signature) -> bool:
     return added == removed
 
 
-def _has_ambiguous_key(match: Match) -> bool:
+def _has_ambiguous_key(match: Match, tools: list[Signature]) -> bool:
     """The `id` of `edit_issue_comment` is probably the comment's."""
     has_bare_key = any(len(each.words) == 1 and each.words[0] in KEYS - {"path"} for each in match.used)
     if not has_bare_key or acts_on(match.write, match.nouns):
@@ -99,9 +99,26 @@ def _has_ambiguous_key(match: Match) -> bool:
     own = object_nouns(match.write.phrase.nouns)
     if own[-1:] == match.nouns[-1:] or (match.write.selector and own[:1] == match.nouns[:1]):
         return False
+    if _locates_part_without_id(match, own, tools):
+        return False
     # With an argument for the part, as in `remove_tag(id, tag)`, the ID can only be the object's.
     named_parts = [each for each in match.unused if each.is_required and singulars(each.words) == own[-1:]]
     return not named_parts or match.write.phrase.verb in UPDATES
+
+
+def _locates_part_without_id(match: Match, own: Words, tools: list[Signature]) -> bool:
+    """Whether it is like `update_note_section(id, heading, text)`, on a server whose sections have no IDs.
+
+    One argument says where and one says what. If a section had an ID, another tool would create, list or take it.
+    """
+    part = own[-1:]
+    if not set(match.nouns) <= set(own) or sum(each.is_required for each in match.unused) < 2:
+        return False
+    for tool in tools:
+        words = [*tool.phrase.nouns, *(word for each in tool.arguments for word in each.words)]
+        if tool.name != match.write.name and set(part) <= set(singulars(tuple(words))):
+            return False
+    return True
 
 
 def _has_own_id(match: Match, part: Words) -> bool:

@@ -25,6 +25,7 @@ PAIRS = [
     ("delete_card card_id field?", "get_card card_id", "delete card_id=card_id"),
     ("append_note note_id text", "get_note note_id", "part note_id=note_id"),
     ("update_page_section page_id heading content", "get_page page_id", "part page_id=page_id"),
+    ("update_page_section id heading content", "get_page id", "part id=id"),
     ("set_heading page_id text level", "get_page page_id", "part page_id=page_id"),
     ("edit_note id old_text new_text", "get_note id", "part id=id"),
     ("complete_task task_id", "get_task task_id", "part task_id=task_id"),
@@ -58,8 +59,15 @@ PAIRS = [
 ]
 
 
-def pairs_of(write, read):
-    return [pair.table() for pair in guess_pairs({"write": write, "read": read}).get("write", ())]
+def pairs_of(write, read, **others):
+    return [pair.table() for pair in guess_pairs({"write": write, "read": read, **others}).get("write", ())]
+
+
+@pytest.mark.parametrize("other", ["add_page_section id heading", "move_block section_id"])
+def test_a_bare_id_may_be_the_parts_if_another_tool_knows_that_part(other):
+    write, read = table("ask", "update_page_section id heading content"), table("read", "get_page id")
+    assert pairs_of(write, read)
+    assert pairs_of(write, read, other=table("ask", other)) == []
 
 
 @pytest.mark.parametrize(("write", "read", "expected"), PAIRS)
