@@ -231,6 +231,8 @@ class CatalogEntry:
     undo: UndoSupport | None = None
     runs_each_time: bool = False
     """Whether a plan may make a finished call again without `repeat_of`."""
+    is_harmless: bool = False
+    """Running it twice does no harm, so no other command with the same values can keep it from running."""
     repeats: RepeatSupport | None = None
     objects: Callable[[Proposal], tuple[str, ...]] = lambda proposal: ()
     """Returns the hashes of the external objects that a proposal changes, as far as they are known."""

@@ -53,6 +53,9 @@ class CallIntake:
         request = NamedRequest(key=group.request.key) if group.request else None
         for position, listed in enumerate(group.calls, start=1):
             call = replace(listed, proposal=replace(listed.proposal, request=request))
+            intent = self._catalog.intents.get(call.proposal.intent)
+            if intent is not None and intent.is_harmless:
+                call = replace(call, proposal=_groups.as_own_run(call.proposal, group.object_id, position))
             with _groups.about_call(position):
                 found = await self._plan_call(position, call, group.repeat_of)
             if isinstance(found, Command):

@@ -88,6 +88,12 @@ def _identity(call: GroupCall) -> list[Any]:
     return [*key, proposal.version, proposal.arguments, proposal.repeat_of, list(map(asdict, call.uses))]
 
 
+def as_own_run(proposal: Proposal, group_id: str, position: int) -> Proposal:
+    """Give a harmless call a key that only this plan has, so that no other command can make it fail at its turn."""
+    digest = hashlib.sha256(canonical([proposal.object_id, group_id, position]).encode()).hexdigest()
+    return replace(proposal, object_id=proposal.object_id[:-24] + digest[:24], other_id="", repeat_of=None)
+
+
 @contextmanager
 def about_call(position: int) -> Iterator[None]:
     """Add the call's position to a refusal."""

@@ -45,7 +45,7 @@ def is_keyed_by_values(catalog: Catalog, proposal: Proposal) -> bool:
     intent = catalog.intents.get(proposal.intent)
     if intent is None or intent.tool is None:
         return False
-    return intent.tool.input_schema is not None and not intent.revised_by
+    return intent.is_harmless or (intent.tool.input_schema is not None and not intent.revised_by)
 
 
 def resolve_object(conn: Connection, catalog: Catalog, proposal: Proposal, proposer: Proposer) -> Proposal:
@@ -128,7 +128,7 @@ def with_related_commands(conn: Connection, incoming: PlannedProposal) -> Planne
     if proposal.request is None:
         return incoming
     other = other_with_same_values(conn, proposal, incoming.proposer)
-    if other is not None:
+    if other is not None and not incoming.intent.is_harmless:
         for each in incoming.calls or (incoming,):
             check_may_repeat(each.proposer, other)
         incoming = replace(incoming, same_values_as=other.command_id)

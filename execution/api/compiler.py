@@ -92,6 +92,8 @@ def compile_intent(
         least=lambda params: places.get(params["place"], Place()).least,
         revised_by="" if intent.object_version else REVISION,
         grant=intent.name,
+        runs_each_time=intent.is_harmless,
+        is_harmless=intent.is_harmless,
         places=places,
         tool=IntentTool(
             description=intent.summary,
@@ -122,7 +124,7 @@ def _compile_definition(binding: BoundIntent) -> saga.SagaDefinition[Ports]:
         effect = intent.effects[step.name]
         steps.append(_compile_step(binding, step, effect, checks))
         checks = [check for check in checks if check.until != step.name and effect is not Effect.PIVOT]
-    covered = tuple(step.name for step in steps if step.effect in (EffectClass.COMPENSABLE, EffectClass.PIVOT))
+    covered = tuple(name.upper() for name in intent.steps_up_to_pivot)
     approval = saga.ApprovalGate(
         name=binding.gate_name("approval"),
         guards=covered[-1],
@@ -198,7 +200,7 @@ def _compile_action(
         looks_first=observable,
         unverified=not observable,
         rechecked=observable,
-        repeat=ResendPolicy.BY_KEY if operation.idempotent else ResendPolicy.NEVER,
+        repeat=_resend_policy(operation),
         key_lifetime_s=operation.key_lifetime_s,
         probe=None if probe is None else partial(binding.probe, name, probe),
         retry=operation.retry,
@@ -207,6 +209,12 @@ def _compile_action(
         per_site=True,
     )
     return binding.adapt(action, name, operation)
+
+
+def _resend_policy(operation: Step | Compensation) -> ResendPolicy:
+    if isinstance(operation, Step) and operation.harmless:
+        return ResendPolicy.NATURAL
+    return ResendPolicy.BY_KEY if operation.idempotent else ResendPolicy.NEVER
 
 
 def _docstring_summary(function: object) -> str:
@@ -239,6 +247,7 @@ async def _approval_subject(
                 "effect": step.effect.value,
                 "system": step.action.system,
                 "verified": not step.action.unverified,
+                **({"harmless": True} if step.action.repeat is ResendPolicy.NATURAL else {}),
             }
             for step in steps
             if step.when(context.params)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
@@ -213,7 +214,7 @@ class Effect(StrEnum):
     PIVOT = "PIVOT"
     """The point of no return. Once it has succeeded, nothing is compensated."""
     RETRYABLE = "RETRYABLE"
-    """Follows the pivot and is retried on its own."""
+    """Follows the pivot and is retried on its own. A harmless step can also precede the pivot."""
     IRREVERSIBLE = "IRREVERSIBLE"
     """Runs last, like an email. If it follows the pivot, it is never resent automatically after a lost response."""
 
@@ -288,7 +289,7 @@ class Step(Operation):
         timeout_s: How long to wait for the action.
         retry: The number of attempts and the backoff between them.
         expects_version: The write honours `ctx.expected_version`, so an operator may rebase it after a conflict.
-        effect: Inferred if omitted. The first step without a compensation is the pivot.
+        effect: Inferred if omitted. The first step that has no compensation and is not harmless is the pivot.
         compensation: Offsets the step if the command fails before its pivot.
         when: Takes the arguments and returns whether the step runs.
         on_rejected: Whether a rejection fails the command or opens a review. After the pivot it always opens one.
@@ -296,6 +297,8 @@ class Step(Operation):
         system: Steps that name the same system share a rate limit and circuit breaker. Defaults to the intent's name.
         summary: What the step does, for the approver. Defaults to the first line of the action's docstring.
         manual: What an operator should check if the outcome is unknown.
+        harmless: Its effect may happen twice, and may stay if the command fails, as with a cache purge. It is resent
+            after a lost response and needs no compensation. An intent with only such steps runs for each request.
 
     Raises:
         DefinitionError: The options contradict each other.
@@ -312,8 +315,12 @@ class Step(Operation):
     system: str = ""
     summary: str = ""
     manual: str = ""
+    harmless: bool = False
 
     def __post_init__(self) -> None:
+        if self.harmless:
+            object.__setattr__(self, "idempotent", True)
+            object.__setattr__(self, "key_lifetime_s", math.inf)
         where = f'Step "{self.name}"'
         _require_name("Step", self.name, 56)
         self._validate(where, self.action)
@@ -325,6 +332,10 @@ class Step(Operation):
         _require_valid_definition(
             self.effect is None or (self.effect == Effect.COMPENSABLE) == (self.compensation is not None),
             f"{where}: COMPENSABLE steps need a compensation, and other steps cannot have one.",
+        )
+        _require_valid_definition(
+            not (self.harmless and (self.compensation or self.effect == Effect.IRREVERSIBLE)),
+            f"{where}: a harmless step is resent and never compensated. Remove its compensation or effect.",
         )
         _require_valid_definition(
             not (self.idempotent and self.effect == Effect.IRREVERSIBLE),
@@ -431,7 +442,8 @@ class Intent:
         summary: What it does, for agents and approvers.
         arguments: The pydantic model of the tool's arguments.
         key: The argument or arguments that identify the business object, or a function of the arguments that returns
-            its ID. Proposals with the same key are one command.
+            its ID. Proposals with the same key are one command. If every step is harmless, it only names the command
+            and may be empty.
         steps: The writes and nested sagas, in order.
         checks: The preconditions.
         settings: The pydantic model of `[intent.NAME.PLACE]` in remit.toml. Use `Secret` for credentials.
@@ -483,6 +495,7 @@ class Intent:
         where = f'Intent "{self.name}"'
         _require_name("Intent", self.name, 31)
         _require_valid_definition(self.summary.strip(), f"{where} needs a summary.")
+        _require_steps(where, self.steps)
         self._validate_arguments(where)
         self._validate_steps(where)
         versions = [each.version for each in (self, *self.older)]
@@ -500,16 +513,28 @@ class Intent:
         return tuple(part for part in _walk_steps(self.steps) if isinstance(part, Step))
 
     @property
+    def is_harmless(self) -> bool:
+        """Whether every step is harmless, so that each request may run."""
+        return all(step.harmless for step in self.all_steps)
+
+    @property
     def effects(self) -> dict[str, Effect]:
         """Each step's effect class by name, as declared or inferred. Exactly one step is the pivot."""
         steps = self.all_steps
-        pivot = next((index for index, step in enumerate(steps) if step.compensation is None), len(steps) - 1)
-        effects = {step.name: Effect.COMPENSABLE for step in steps[:pivot]} | {steps[pivot].name: Effect.PIVOT}
+        pivot = next((index for index, step in enumerate(steps) if not _may_precede_pivot(step)), len(steps) - 1)
+        effects = {step.name: Effect.RETRYABLE if step.harmless else Effect.COMPENSABLE for step in steps[:pivot]}
+        effects[steps[pivot].name] = Effect.PIVOT
         for index, step in enumerate(steps[pivot + 1 :], start=pivot + 1):
             retried = Effect.IRREVERSIBLE not in effects.values() and any(map(_is_retryable_step, steps[index:]))
             inferred = Effect.RETRYABLE if retried or step.idempotent else Effect.IRREVERSIBLE
             effects[step.name] = Effect.COMPENSABLE if step.compensation else Effect(step.effect or inferred)
         return effects
+
+    @property
+    def steps_up_to_pivot(self) -> tuple[str, ...]:
+        """The names of the pivot and of the steps before it."""
+        effects = self.effects
+        return tuple(effects)[: list(effects.values()).index(Effect.PIVOT) + 1]
 
     def _validate_arguments(self, where: str) -> None:
         _require_valid_definition(
@@ -524,7 +549,9 @@ class Intent:
             _require_valid_definition(
                 name not in reserved, f'{where}: Remit adds the argument "{name}" itself. Rename yours.'
             )
-        _require_valid_definition(self.key, f"{where} needs a key: the argument that identifies the business object.")
+        _require_valid_definition(
+            self.key or self.is_harmless, f"{where} needs a key: the argument that identifies the business object."
+        )
         for option, names in (("key", self.key), ("target", self.target or ())):
             for name in () if callable(names) else (names,) if isinstance(names, str) else names:
                 problem = f'{where}: {option} "{name}" is not an argument.'
@@ -534,7 +561,6 @@ class Intent:
         )
 
     def _validate_steps(self, where: str) -> None:
-        _require_steps(where, self.steps)
         _require_valid_definition(
             all(isinstance(c, Check) for c in self.checks), f"{where}: checks must be a list of remit.Check."
         )
@@ -549,6 +575,8 @@ class Intent:
         effects, order, previous = self.effects, list(Effect), Effect.COMPENSABLE
         for step in self.all_steps:
             effect = effects[step.name]
+            if effect is Effect.RETRYABLE and step.name in self.steps_up_to_pivot:
+                continue  # a harmless step before the pivot
             _require_valid_definition(
                 order.index(effect) >= order.index(previous) and not effect == previous == Effect.PIVOT,
                 f'{where}: step "{step.name}" is {effect} and cannot follow a {previous} step. Put steps with a '
@@ -565,9 +593,13 @@ class Intent:
                 part._validate_effects(effects)
         for check in self.checks:
             _require_valid_definition(
-                check.until is None or effects.get(check.until) in (Effect.COMPENSABLE, Effect.PIVOT),
+                check.until is None or check.until in self.steps_up_to_pivot,
                 f'{where}: until of check "{check.name}" must name the pivot or a step before it.',
             )
+
+
+def _may_precede_pivot(step: Step) -> bool:
+    return step.compensation is not None or (step.harmless and step.effect != Effect.PIVOT)
 
 
 def _is_retryable_step(step: Step) -> bool:

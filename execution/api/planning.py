@@ -78,7 +78,7 @@ def build_proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
         arguments = _dump_arguments(args, given)
         content = canonical(arguments).encode()
         parts = _key_parts(intent, args)
-    if all(part in (None, "") for part in parts):
+    if all(part in (None, "") for part in parts) and not intent.is_harmless:
         field = intent.key if isinstance(intent.key, str) else None
         raise IntakeRefused("invalid_arguments", field=field, detail="The argument that identifies it is empty.")
     version = getattr(args, intent.object_version or REVISION, 1)
@@ -88,6 +88,10 @@ def build_proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     stored = _reload_arguments(intent, arguments, original=args)
     texts = [part if isinstance(part, str) else canonical(part) for part in parts]
     plain, hashed, hides_key = object_id(*texts), _hashed_id(*texts), intent.erasable and not intent.plain_key
+    if intent.is_harmless:
+        # Other values are another request, which must not conflict with this one.
+        hashed = _hashed_id(*texts, content.decode())
+        plain = intent.name + hashed.removeprefix("key")
     return Proposal(
         intent=f"propose_{intent.name}",
         site=place,

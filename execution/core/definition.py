@@ -341,7 +341,7 @@ def check_names(saga: SagaDefinition[Any]) -> None:
 
 def check_order(saga: SagaDefinition[Any]) -> None:
     """COMPENSABLE → PIVOT → RETRYABLE → IRREVERSIBLE, and at most one pivot; gates come before the pivot."""
-    ranks = [_RANK[step.effect] for step in saga.steps]
+    ranks = [_RANK[step.effect] for step in saga.steps if not _is_harmless_preparation(step, saga)]
     if ranks != sorted(ranks) or ranks.count(1) > 1:
         raise UnsafeDefinition(f"{saga.name}: order must be COMPENSABLE, one PIVOT, RETRYABLE, IRREVERSIBLE")
     after_pivot = False
@@ -349,6 +349,13 @@ def check_order(saga: SagaDefinition[Any]) -> None:
         if after_pivot and not isinstance(part, StepDefinition):
             raise UnsafeDefinition(f"{part.name}: a gate after the pivot could not stop anything")
         after_pivot = after_pivot or (isinstance(part, StepDefinition) and part.effect is EffectClass.PIVOT)
+
+
+def _is_harmless_preparation(step: StepDefinition[Any], saga: SagaDefinition[Any]) -> bool:
+    """Such a step precedes the pivot without a compensation, because its effect may stay if the saga fails."""
+    if saga.pivot is None or step.effect is not EffectClass.RETRYABLE:
+        return False
+    return step.action.repeat is ResendPolicy.NATURAL and saga.steps.index(step) < saga.steps.index(saga.pivot)
 
 
 def check_step(step: StepDefinition[Any], saga: SagaDefinition[Any]) -> None:

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, assert_never
 
 from execution.admission._call_intake import CallIntake
-from execution.admission._groups import StoredCall, argument_pointer
+from execution.admission._groups import StoredCall, argument_pointer, as_own_run
 from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
 from execution.catalog import Catalog
@@ -370,6 +370,8 @@ def _next_proposal(catalog: Catalog, now: _Situation, link: GroupLink, conn: Con
         raise IntakeRefused("intent_not_configured")
     if not link.rollback:
         proposal = _with_references(conn, catalog, call, now.progress) if call.uses else call.proposal
+        if call.uses and intent.is_harmless:
+            proposal = as_own_run(proposal, link.group_id, link.position)
     elif intent.undo is None:
         raise IntakeRefused(NOT_UNDOABLE)
     else:

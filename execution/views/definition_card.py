@@ -169,7 +169,10 @@ def _transaction_section(definition: Definition) -> Iterator[str]:
         yield f"no pivot: {', '.join(names)}"
     else:
         at = names.index(pivot.name)
-        yield f"before the pivot, undone in reverse order on failure: {', '.join(names[:at]) or 'nothing'}"
+        undone = [step.name for step in definition.steps[:at] if step.compensation]
+        yield f"before the pivot, undone in reverse order on failure: {', '.join(undone) or 'nothing'}"
+        if harmless := [name for name in names[:at] if name not in undone]:
+            yield f"before the pivot, harmless and left in place on failure: {', '.join(harmless)}"
         yield f"pivot: {pivot.name}"
         yield f"after it, forward only: {', '.join(names[at + 1 :]) or 'nothing'}"
     yield f"must finish within {format_exact_duration(definition.deadline_s)}, or a review opens"

@@ -572,11 +572,10 @@ class CustomApprovalScreen(RequestScreen):
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
             found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
         has_undo = self.can_be_undone or any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
-        found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in self.subject["steps"]]
+        steps = [{**step, "summary": _filled_in(step["summary"], self.arguments)} for step in self.subject["steps"]]
+        found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in steps]
         if note := _undo_on_request(self.subject["facts"]):
-            found["Steps"] = [
-                (step["name"], f"{step['summary']} ({step['system']}). {note}") for step in self.subject["steps"]
-            ]
+            found["Steps"] = [(step["name"], f"{step['summary']} ({step['system']}). {note}") for step in steps]
         for saga in self.subject.get("nested_sagas", ()):
             found[f"Nested saga {saga['name']}"] = _fact_rows(saga, ("name",))
         return found
@@ -633,10 +632,21 @@ def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield label, collapse_whitespace(json.dumps(each, ensure_ascii=False))
 
 
+def _filled_in(summary: str, arguments: Mapping[str, Any]) -> str:
+    """The signed summary of a declared step is a template. It is filled in only for display."""
+    if "${" not in summary:
+        return summary
+    from server.intents.declared._summaries import fill_in_summary  # only homes with such steps load this
+
+    return fill_in_summary(summary, arguments)
+
+
 def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
     effect = "can be undone on request" if has_undo and step["effect"] == "PIVOT" else _EFFECTS[step["effect"]]
+    if step.get("harmless"):
+        effect = "harmless if it is repeated or stays"
     notes = [step["system"], effect, *([] if step["verified"] else ["cannot be verified"])]
-    known = ("name", "summary", "system", "effect", "verified")
+    known = ("name", "summary", "system", "effect", "verified", "harmless")
     notes += [f"{name}: {text}" for name, text in _fact_rows(dict(step), known)]
     return f"{step['summary']} ({'; '.join(notes)})"
 

@@ -33,8 +33,12 @@ class RecurringCalls:
     clock: Clock
 
     def includes(self, intent: str) -> bool:
-        """Whether `propose_SERVER.TOOL`, or a command type `SERVER.TOOL`, runs each time."""
-        grant, _, name = intent.removeprefix("propose_").lower().partition(".")
+        """Whether an intent such as `propose_SERVER.TOOL`, or a command type `SERVER.TOOL`, runs each time."""
+        full_name = intent.removeprefix("propose_").lower()
+        entry = self.catalog.intents.get(f"propose_{full_name}")
+        if entry is not None and entry.is_harmless:
+            return True
+        grant, _, name = full_name.partition(".")
         server = self.catalog.servers.get(grant)
         return server is not None and name in server.tools and server.tools[name].runs_each_time
 

@@ -15,7 +15,7 @@ def check_warnings(intent: Intent) -> Iterator[str]:
     """Warn about checks that the intent's own writes can make fail."""
     checks = [check for check in intent.checks if check.name not in (SCHEMA_CHANGED, TURNED_OFF)]
     for step in intent.all_steps:
-        if checks and step.idempotent and step.lookup is None:
+        if checks and step.idempotent and step.lookup is None and not step.harmless:
             names = ", ".join(f'"{check.name}"' for check in checks)
             yield (
                 f'If "{step.name}" changes what the check {names} reads, it cannot be resent after a lost response, '

@@ -17,7 +17,7 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from execution.admin.operations import OperationRefused
-from execution.api.model import Effect, Intent
+from execution.api.model import Intent
 from execution.core.outcomes import CannotTell, Foreign, Landed, Present
 from execution.core.states import ReviewKind, Verdict
 from execution.proposal import IntakeRefused
@@ -70,7 +70,7 @@ def overall_result(found: Sequence[FaultFinding]) -> str:
 
 def select_scenarios(intent: Intent, only: Sequence[str] = (), skip: Sequence[str] = ()) -> list[FaultScenario]:
     """Return the selected scenarios, each after its baseline. Raises CommandFailed if a pattern matches none."""
-    rejectable = [name for name, effect in intent.effects.items() if effect in (Effect.COMPENSABLE, Effect.PIVOT)]
+    rejectable = intent.steps_up_to_pivot
     every = [FaultScenario(), *(FaultScenario(InjectedFault.REJECTED, name, name) for name in rejectable)]
     for write in empty_write_records(intent).values():
         twice = [InjectedFault.SENT_TWICE] if write.undoes or write.operation.idempotent else []
@@ -231,7 +231,7 @@ def _compare_with_baseline(
         if report.counts and not any(report.counts.values()):
             message = "No number from --count changed when the command succeeded. Make it count what the steps write."
             yield FaultFinding(FindingLevel.UNPROVEN, "counter_unchanged", message)
-    elif scenario.fault is not InjectedFault.REJECTED:
+    elif scenario.fault is not InjectedFault.REJECTED and not (target and target.is_harmlessly_repeated):
         for name in {**baseline.counts, **report.counts}:
             if (found := report.counts.get(name, 0)) != (wanted := baseline.counts.get(name, 0)):
                 evidence = f'the count "{name}" changed by {found} instead of {wanted}'

@@ -52,6 +52,8 @@ def findings_for_write(write: ObservedWrite, *, sent_twice: bool, counted: bool)
         yield FaultFinding(FindingLevel.FAILED, "lookup_false_positive", message)
     if write.missed and not sent_twice:
         yield _missed_lookup_finding(write)
+    if write.is_harmlessly_repeated:
+        return
     if repeated and ((count or 0) > 1 or (write.missed and sent_twice)):
         yield not_idempotent_finding(write.name, _describe_second_effect(write))
     elif (count or 0) > 1:

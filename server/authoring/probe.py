@@ -84,6 +84,11 @@ class ObservedWrite:
         return {each.resource_id for each in self.receipts if each.resource_id != self.key or "id" in each.data}
 
     @property
+    def is_harmlessly_repeated(self) -> bool:
+        """Whether it was sent more than once, and its author has declared that this does no harm."""
+        return isinstance(self.operation, Step) and self.operation.harmless and len(self.responses) > 1
+
+    @property
     def has_unknown_outcome(self) -> bool:
         """Whether one of the system's own responses left the outcome unknown."""
         return any(isinstance(response, Lost) for response in self.responses)

@@ -174,7 +174,7 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
         lookup, idempotent = write.operation.lookup is not None, write.operation.idempotent
         recovery = "resend" if idempotent else "look it up" if lookup else "operator review"
         steps.append({"name": name, "effect": effect, "verified": lookup, "after_lost_response": recovery})
-        if not lookup:
+        if not lookup and not getattr(write.operation, "harmless", False):
             warnings.append(f'"{name}" has no lookup, so Remit cannot verify or audit it.')
     if isinstance(intent, Intent):
         warnings += check_warnings(intent)

@@ -64,6 +64,7 @@ SLOW = (
     "tests/server/console/test_review_queue.py",
     "tests/server/doctor/test_doctor.py",
     "tests/server/intents/declared/test_api_recipes.py",
+    "tests/server/intents/declared/test_harmless_steps.py",
     "tests/server/intents/declared/test_openapi_quirks.py",
     "tests/server/intents/declared/test_properties.py",
     "tests/server/intents/declared/test_recovery.py",

@@ -27,7 +27,8 @@ def recheck_finished_saga(draft: UnitOfWork, at: DecisionContext) -> Next:
     for row in draft.saga.members:
         if not draft.saga.open_attempts(row.command_id):
             continue
-        if _landed_idempotently(draft.saga, row) and not at.shared(row.command_id):
+        is_settled = _landed_idempotently(draft.saga, row) and not at.shared(row.command_id)
+        if is_settled or _is_harmless_preparation(draft.saga, row):
             settle_quiescent_attempts(draft, row.command_id)
     doubtful = [row for row in draft.saga.members if draft.saga.open_attempts(row.command_id)]
     if not doubtful:
@@ -74,6 +75,13 @@ def _landed_idempotently(saga: SagaState, row: Command) -> bool:
     return (
         saga.root.state is State.SUCCESS and not beside and any(a.settlement is AttemptSettlement.LANDED for a in again)
     )
+
+
+def _is_harmless_preparation(saga: SagaState, row: Command) -> bool:
+    """Only a harmless step is RETRYABLE before the pivot. It does not matter whether its earlier attempts arrive."""
+    if row.effect_class is not EffectClass.RETRYABLE or row.state is not State.SUCCESS:
+        return False
+    return any(each.effect_class is EffectClass.PIVOT and each.position > row.position for each in saga.members)
 
 
 def settle_quiescent_attempts(draft: UnitOfWork, command_id: str) -> None:

@@ -324,7 +324,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         name=name,
         is_read=is_read,
         read_only_hint=table.get("read_only_hint") is True,
-        runs_each_time=each_time,
+        runs_each_time=each_time or declaration.is_harmless,
         masks_credentials=_switch(table, "mask_credentials"),
         allows_masks=_switch(table, "allow_masks"),
         switches_context=_switch(table, "switches_context") or switches_context(table),

@@ -39,6 +39,7 @@ HISTORY_FOLDER: Final = "intent-versions"
 FILE_BYTES_MAX: Final = 256 * 1024
 _STANDALONE: Final = IntentRuntime()
 _TOOL_CHANGED: Final = "An MCP tool that this intent calls is missing or its schema has changed. See the worker's log."
+_STAYS: Final = "Its effect is harmless, and stays."
 _LOG: Final = logging.getLogger("remit.intents")
 
 
@@ -143,6 +144,8 @@ def _build_intent(
 ) -> WatchedIntent:
     """A wrapped tool is already validated, and brings what `_build_models` would build."""
     schema.require(declaration.summary.strip(), "summary", "is empty", "Say what the intent does.")
+    if declaration.is_harmless and declaration.undo is None:
+        declaration = declaration.model_copy(update={"undo": [schema.UndoTable(note=_STAYS)]})
     with _errors_at_key("steps"):
         return WatchedIntent(
             declaration.name,
@@ -174,6 +177,8 @@ def _needs_readings(declaration: Declaration) -> bool:
 
 def _build_models(declaration: Declaration, older: Sequence[Intent]) -> dict[str, Any]:
     """Validate the declaration. Return the intent's models, and the options that name their fields."""
+    fix = "Add key, naming the argument that identifies the object. Only an intent of harmless steps needs none."
+    schema.require(declaration.key or declaration.is_harmless, "key", "is required", fix)
     used = validate_declaration(declaration)
     retired = [
         ("secrets" if name in secret_fields(model) else "settings", name)
@@ -209,6 +214,7 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             system=declaration.system_of(step),
             summary=step.summary or step.request or f"call the tool {step.tool}",
             manual=step.manual,
+            harmless=step.harmless,
         )
 
 

@@ -50,6 +50,7 @@ from server.intents.declared.schema import CheckTable, Declaration, LookupTable,
 from server.intents.declared.systems import SystemConnections
 
 TIMEOUT_S: Final = 20.0
+_HARMLESS_ATTEMPTS: Final = 10
 DeclaredContext = Context[Any, SystemConnections]
 
 
@@ -87,7 +88,7 @@ class DeclaredOperation:
             "probe": None if write.lookup or write.is_idempotent else self.probe,
             "lag_s": self._limit_or_default("lag_s", LAG_S),
             "timeout_s": self._limit_or_default("timeout_s", TIMEOUT_S),
-            "retry": RetryPolicy(attempts_max=write.attempts),
+            "retry": RetryPolicy(attempts_max=self._attempts()),
             "expects_version": bool(write.expected_version),
         }
 
@@ -214,6 +215,12 @@ class DeclaredOperation:
         if self.write.expected_version and rebased and not (left and left.version == rebased):
             expected = int(rebased) if isinstance(expected, int) and rebased.isdecimal() else rebased
         return {**scope, "expected_version": expected}
+
+    def _attempts(self) -> int:
+        is_harmless = self.write is self.step and self.step.harmless
+        if is_harmless and "attempts" not in self.write.model_fields_set:
+            return _HARMLESS_ATTEMPTS
+        return self.write.attempts
 
     def _limit_or_default(self, name: str, default: float | None) -> Any:
         system = self.declaration.systems[self.declaration.system_of(self.write, self.step)]

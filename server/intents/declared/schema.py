@@ -507,6 +507,11 @@ class StepTable(WriteTable):
     """The write that offsets the step if the command fails before its pivot."""
     when: str | None = None
     """A condition on `args`. The step is skipped if it is false."""
+    harmless: bool = False
+    """Its effect may happen twice, and may stay if the command fails, as with a purge, a ping or an upload. It is
+    resent after a lost response, gets 10 `attempts` by default, and needs no compensation. An intent with only such
+    steps runs once for each request.
+    """
     effect: Literal["compensable", "pivot", "retryable", "irreversible"] | None = None
     """`compensable`, `pivot`, `retryable` or `irreversible`. It is inferred if omitted."""
     on_rejected: Literal["compensate", "review"] = "compensate"
@@ -514,7 +519,7 @@ class StepTable(WriteTable):
     on_exhausted: Literal["compensate", "review"] = "compensate"
     """The same, for when the attempts are used up."""
     summary: str = ""
-    """What the step does, for the approver."""
+    """What the step does, for the approver. The default is its request. The page fills in `${args.NAME}`."""
     manual: str = ""
     """What an operator should check if the outcome is unknown."""
 
@@ -542,9 +547,9 @@ class Declaration(DeclarationTable):
     """A lower-case identifier. Agents get the tool `propose_NAME`."""
     summary: str
     """What the intent does, for agents and approvers."""
-    key: ArgumentNames = Field(min_length=1)
+    key: ArgumentNames = Field(default_factory=list)
     """The argument, or list of arguments, that identifies the business object. Proposals with the same key are one
-    command.
+    command. It is required, unless every step is `harmless`.
     """
     target: ArgumentNames = Field(default_factory=list)
     """The arguments that name the changed object, if `key` identifies only the request. A later command on the same
@@ -588,6 +593,10 @@ class Declaration(DeclarationTable):
     """The preconditions."""
     steps: list[StepTable] = Field(min_length=1)
     """The writes, in order."""
+
+    @property
+    def is_harmless(self) -> bool:
+        return bool(self.steps) and all(step.harmless for step in self.steps)
 
     @property
     def reads(self) -> dict[str, CurrentValueTable]:
