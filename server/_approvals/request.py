@@ -540,7 +540,8 @@ class CustomApprovalScreen(RequestScreen):
         """See `missing_diff_note`."""
         results = [result["data"] for result in self.subject["facts"].values()]
         is_described = any(has_only_own_fields(data) and CONTEXT_FIELD not in data for data in results)
-        if self.signed_diffs() or is_described or undoes(self.saga.root):
+        is_harmless = all(step.get("harmless") for step in self.subject["steps"])
+        if self.signed_diffs() or is_described or is_harmless or undoes(self.saga.root):
             return ""
         return missing_diff_note(self.arguments)
 

@@ -112,7 +112,8 @@ class ObservedWrite:
 
     async def wait_until_visible(self) -> None:
         """The engine's clock skips waits, but the system needs real time for its declared lag and its jobs."""
-        while self.visible_by_s is not None:
+        # A lookup that compares readings first runs after the write, and only if the read-back has not shown it.
+        while self.visible_by_s is not None and self.read is not None:
             late_s = asyncio.get_running_loop().time() - self.visible_by_s
             if isinstance(found := await self.look(), Present):
                 return

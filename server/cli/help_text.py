@@ -29,6 +29,8 @@ init --intent branch.toml --set repository=/srv/app
 wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
 wrap prod --kubernetes --namespace shop
+wrap cloudflare
+wrap indexnow --set site=https://example.com --set key_env=INDEXNOW_KEY --yes
 wrap files --off move_file --yes
 wrap --from claude-desktop --yes
 wrap --from .mcp.json github

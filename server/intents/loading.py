@@ -34,6 +34,8 @@ BUNDLED: Final[dict[str, str]] = {
     "order": "server.intents.orders:intent",
 }
 """Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
+SHIPPED: Final[dict[str, str]] = {}
+"""Like `BUNDLED`, for the Python intents that `remit wrap` enables. A connector may have one of these names."""
 MODULES_KEPT_MAX: Final = 256
 _SERVERS_KEPT_MAX: Final = 32
 CONNECTOR_KEY: Final = "connector"
@@ -125,11 +127,12 @@ def _load_installed_intent(config: Config, name: str, where: str) -> Intent | Pa
     values = sorted({point.value for point in installed.select(name=name)})
     if len(values) > 1:
         raise ConfigError(where, f"several packages provide this intent: {', '.join(values)}", "Uninstall all but one.")
-    if not values and name not in BUNDLED:
-        known = ", ".join(sorted({*installed.names, *BUNDLED})) or "none"
+    bundled = BUNDLED | SHIPPED
+    if not values and name not in bundled:
+        known = ", ".join(sorted({*installed.names, *bundled})) or "none"
         fix = f'Install its package in Remit\'s environment, or set file = "PATH". Installed intents: {known}.'
         raise ConfigError(where, f'no package provides the entry point "{name}" in the group {GROUP}', fix)
-    point = EntryPoint(name, values[0] if values else BUNDLED[name], GROUP)
+    point = EntryPoint(name, values[0] if values else bundled[name], GROUP)
     with _explain_import_errors(where, point.value.partition(":")[0].replace(".", os.sep)):
         found = point.load()
     if not values and callable(found):
@@ -138,6 +141,12 @@ def _load_installed_intent(config: Config, name: str, where: str) -> Intent | Pa
         fix = 'Make the entry point name the object, for example "my_package:intent".'
         raise ConfigError(where, f"the entry point {point.value} is not a remit.Intent", fix)
     return found
+
+
+def shipped_intent(config: Config, name: str) -> Intent:
+    """Return one of `SHIPPED`, whether or not the home has enabled it."""
+    intent: Intent = EntryPoint(name, SHIPPED[name], GROUP).load()(config)
+    return intent
 
 
 def _load_toml_file(config: Config | None, name: str, path: Path) -> Intent:

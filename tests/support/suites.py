@@ -70,6 +70,7 @@ SLOW = (
     "tests/server/intents/declared/test_recovery.py",
     "tests/server/intents/declared/test_repeats.py",
     "tests/server/intents/provisioning/test_http_provisioning.py",
+    "tests/server/intents/shipped/",
     "tests/server/jobs/test_archives.py",
     "tests/server/jobs/test_audit.py",
     "tests/server/jobs/test_checkpoints.py",

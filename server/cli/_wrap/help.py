@@ -32,6 +32,7 @@ CONNECTOR_OPTIONS: Final = {
 _ARGUMENTS: Final = "Arguments"
 _GENERAL: Final = "Options"
 _SECTIONS: Final = {
+    "A system that Remit ships": ("answers",),
     "An MCP server that Remit starts (-- COMMAND)": ("env", "trust_folder"),
     "A hosted MCP server or an HTTP API": ("url", "bearer_env", "header_env"),
     "Only a hosted MCP server": (

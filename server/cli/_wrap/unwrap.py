@@ -139,12 +139,13 @@ class _Departure:
 
 def _chosen_servers(config: Config, record: MovedEntries, typed: Sequence[str]) -> list[str]:
     """Return the named servers, or all if none is named."""
+    from server.intents._shipped.setups import is_shipped_section, load_setup
     from server.intents.loading import server_text
     from server.wrapping._install import connector_of
 
     def is_wrapped(name: str) -> bool:
         file = config.settings.intent[name].file
-        if connector_of(config, name):
+        if connector_of(config, name) or is_shipped_section(config, name):
             return True
         return bool(file and (not config.path(file).exists() or server_text(config, name, config.path(file))))
 
@@ -155,10 +156,16 @@ def _chosen_servers(config: Config, record: MovedEntries, typed: Sequence[str]) 
         fix = f"The wrapped servers are: {', '.join(known)}." if known else "This home has none."
         raise CommandFailed("unknown_server", f'"{word}" is not a wrapped server.', fix, ExitCode.USAGE)
 
+    def servers_named(word: str) -> list[str]:
+        """A shipped system can consist of several intents."""
+        setup = None if word in known else load_setup(word)
+        parts = [name for name in setup.sections if name in known] if setup else []
+        return parts or [server_named(word)]
+
     known = sorted(filter(is_wrapped, config.settings.intent))
     if not typed and not known:
         raise CommandFailed("no_servers", f"The home {config.home} has no wrapped servers.", "Nothing was changed.")
-    return list(dict.fromkeys(map(server_named, typed))) or known
+    return list(dict.fromkeys(name for word in typed for name in servers_named(word))) or known
 
 
 def _database_cleanup(config: Config, servers: Sequence[str]) -> Iterator[str]:

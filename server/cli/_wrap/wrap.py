@@ -31,6 +31,7 @@ from server.exits import CommandFailed
 
 if TYPE_CHECKING:
     from server.cli._wrap.draft import ServerDraft
+    from server.intents._shipped.setups import Setup
     from server.wrapping._choices import ToolChoice
     from server.wrapping._client_settings.model import Limit
     from server.wrapping._source import ToolSource
@@ -149,6 +150,14 @@ _ClusterWideOption = Annotated[
     bool | None,
     typer.Option("--cluster-wide/--no-cluster-wide", help="With --kubernetes: allow objects that have no namespace."),
 ]
+_SetOption = Annotated[
+    Words,
+    typer.Option(
+        "--set",
+        metavar="KEY=VALUE",
+        help="An answer to the setup's questions. For a secret, KEY_env=VAR or KEY_file=PATH. Repeatable.",
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -235,6 +244,7 @@ def wrap(
     all_tables: _AllTablesOption = False,
     follow_migrations: _FollowMigrationsOption = None,
     pair: _PairOption = None,
+    answers: _SetOption = None,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -242,6 +252,9 @@ def wrap(
 
     This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
     such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
+
+    The names cloudflare, github, google, indexnow, mail, webhook and wechat, without a command or URL, enable a system
+    that Remit ships. It asks for the credentials, and tests them without writing.
 
     --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
     entries. Tools that the client denies stay off, and those for which it prompts need approval.
@@ -254,13 +267,34 @@ def wrap(
 
 def _wrap_system(given: SimpleNamespace) -> None:
     """`given` has the parameters of `wrap`, here and below."""
-    if given.database is not None or (not given.kubernetes and _saved_connector(given) == "database"):
+    if setup := _shipped_setup(given):
+        from server.cli._wrap.shipped import wrap_shipped
+
+        wrap_shipped(setup, given.answers or (), home=given.home, output=Output(given.as_json), yes=given.yes)
+    elif given.database is not None or (not given.kubernetes and _saved_connector(given) == "database"):
         _wrap_database(given)
     elif given.kubernetes or _saved_connector(given) == "kubernetes":
         _wrap_kubernetes(given)
     else:
         _refuse_connector_options(given)
         _wrap_tools(given)
+
+
+def _shipped_setup(given: SimpleNamespace) -> Setup | None:
+    """Return the shipped system that the command means. Any option for a server of one's own rules that out."""
+    from server.authoring.workspace import usage_error
+    from server.intents._shipped.setups import shipped_names
+
+    general = ("name", "answers", "yes", "home", "as_json", "operator")
+    has_other_options = any(value for name, value in vars(given).items() if name not in general)
+    if given.name in shipped_names() and not has_other_options:
+        from server.cli._wrap.shipped import shipped_setup
+
+        return shipped_setup(given.name, given.home, has_settings=bool(given.answers))
+    if given.answers:
+        fix = f"Use it with only one of these names: {', '.join(shipped_names())}."
+        raise usage_error("--set applies only to a system that Remit ships.", fix)
+    return None
 
 
 def _server_options(given: SimpleNamespace) -> _ServerOptions:
@@ -508,6 +542,7 @@ def _load_tool_source(
     """List the tools. Returns None for a file of HTTP requests, which has no server to ask."""
     from adapters.transport.network import DIRECT
     from server.authoring.workspace import usage_error
+    from server.intents._shipped.setups import shipped_names
     from server.wrapping import _mcp_source
 
     network = config.network() if config else DIRECT
@@ -543,6 +578,7 @@ def _load_tool_source(
         )
     if config is None or name not in config.settings.intent or not tables:
         fix = "Add -- COMMAND..., --url URL, --openapi FILE_OR_URL, --database URL or --kubernetes."
+        fix += f" Or name a system that Remit ships: {', '.join(shipped_names())}."
         raise usage_error(f'"{name}" is not wrapped yet.', fix)
     return _mcp_source.source_from_file(config, name) if any("tool" in each for each in tables.values()) else None
 

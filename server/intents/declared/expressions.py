@@ -109,6 +109,12 @@ class _ExpressionFunctions(StateFunctions, UndoFunctions):
     def _func_basename(self, path: str) -> str:
         return re.split(r"[/\\]", path.rstrip("/\\"))[-1] or path
 
+    @signature({"types": ["array-string"]}, {"types": ["string"]})
+    def _func_urls_outside(self, urls: list[str], site: str) -> list[str]:
+        from server.intents.declared._urls import is_on_site  # only some files use it
+
+        return [url for url in urls if not is_on_site(url, site)]
+
     @signature({"types": ["string"]})
     def _func_trim(self, text: str) -> str:
         return text.strip()

@@ -206,6 +206,8 @@ class SystemTable(WriteDefaultsTable):
     """Sent with every request, for example `{ X-Api-Key = "${secrets.api_key}" }`."""
     query: dict[str, str] = Field(default_factory=dict)
     """Secret parameters of an MCP server's URL, such as `{ api_key = "${secrets.api_key}" }`."""
+    json_members: Values = Field(default_factory=dict, alias="json")
+    """Members that are added to the `json` table of every request, for an API that takes its key in the body."""
     command: list[str] | None = Field(None, min_length=1)
     """A list of words that starts an MCP server over stdio, in the folder of the intent's file."""
     env: dict[str, str] = Field(default_factory=dict)
@@ -236,7 +238,7 @@ class SystemTable(WriteDefaultsTable):
 
     def templates(self) -> dict[str, Any]:
         keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env", "roots"}
-        return self.model_dump(include={*keys, "env_files"})
+        return self.model_dump(include={*keys, "env_files"}) | {"json": self.json_members}
 
 
 class CallTable(DeclarationTable):

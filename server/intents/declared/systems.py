@@ -196,6 +196,9 @@ class SystemConnection:
             arguments = render_templates(call.arguments, scope)
             request = self._tool_request(call, scope["place"], arguments, reviewed_schema)
             return self.mcp_upstream(), replace(request, **tool_options)
+        if self.system.json_members and isinstance(call.json_body, dict):
+            call = call.model_copy(update={"json_body": call.json_body | self.system.json_members})
+            scope = {**scope, "secrets": self._scope["secrets"]}
         return self._http_upstream(), build_request(call, self.system, scope)
 
     def _tool_request(

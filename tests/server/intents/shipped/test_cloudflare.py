@@ -1,0 +1,165 @@
+"""The shipped Cloudflare intents, against a mock."""
+
+import copy
+
+import pytest
+
+from server.authoring.fixtures import Fixtures
+from tests.server.wrapping.profiled import approved, serving, undo, until
+from tests.support.intents.shipped import enable_cloudflare, fault_test, page, stored_outside_secrets
+from tests.testbeds.vendors.cloudflare import TOKEN
+
+WWW = {"name": "www.example.com", "type": "A"}
+CAA = {"name": "example.com", "type": "CAA"}
+
+
+@pytest.fixture
+def home(desk, zone):
+    enable_cloudflare(desk, zone)
+    return desk
+
+
+def values(zone):
+    """What the zone holds, without the IDs and times that an undo cannot restore."""
+    ignored = ("id", "created_on", "modified_on")
+    records = [{name: value for name, value in each.items() if name not in ignored} for each in zone.records.values()]
+    return copy.deepcopy((sorted(records, key=lambda each: (each["name"], each["content"])), zone.settings))
+
+
+def with_setup(monkeypatch, setup):
+    """Do what --setup does, in this process, because the mock's state is here."""
+    plain = Fixtures.arguments
+    monkeypatch.setattr(Fixtures, "arguments", lambda fixtures: {"arguments": setup(plain(fixtures)["arguments"])})
+
+
+def applied(scenarios):
+    return [each["arguments"] for name, each in scenarios.items() if name != "call:rejected"]
+
+
+def test_creating_a_record_passes_the_fault_test(home, zone):
+    record = {"name": "{id}.example.com", "type": "AAAA", "content": "2001:DB8:0::1"}  # stored in another spelling
+    scenarios = fault_test(home, "cloudflare.create_dns_record", record)
+    assert sorted(each["name"] for each in zone.records.values()) == sorted(each["name"] for each in applied(scenarios))
+    assert scenarios["call:lost-response"]["rulings"] == []
+
+
+def test_changing_a_record_passes_the_fault_test(home, zone, monkeypatch):
+    with_setup(monkeypatch, lambda new: new | {"record_id": zone.add(**new | {"content": "192.0.2.1"})["id"]})
+    change = {"name": "{id}.example.com", "type": "A", "content": "192.0.2.2"}
+    scenarios = fault_test(home, "cloudflare.update_dns_record", change)
+    changed = [record_id for record_id, each in zone.records.items() if each["content"] == "192.0.2.2"]
+    assert changed == [each["record_id"] for each in applied(scenarios)]
+    assert scenarios["call:lost-response"]["rulings"] == []
+
+
+def test_deleting_a_record_passes_the_fault_test(home, zone, monkeypatch):
+    with_setup(monkeypatch, lambda record: zone.add(**record) and record)
+    scenarios = fault_test(
+        home, "cloudflare.delete_dns_record", {"name": "{id}.example.com", "type": "TXT", "content": "a"}
+    )
+    assert [each["name"] for each in zone.records.values()] == [scenarios["call:rejected"]["arguments"]["name"]]
+    assert scenarios["call:lost-response"]["rulings"] == []
+
+
+def test_changing_a_setting_passes_the_fault_test(home, zone):
+    scenarios = fault_test(home, "cloudflare.change_setting", {"setting": "browser_cache_ttl", "value": "{number}"})
+    assert zone.settings["browser_cache_ttl"] == applied(scenarios)[-1]["value"]
+    assert scenarios["call:lost-response"]["rulings"] == []
+
+
+def test_purging_passes_the_fault_test_without_a_review(home, zone):
+    scenarios = fault_test(home, "cloudflare.purge", {"urls": ["https://www.example.com/{id}"]})
+    assert {urls[0] for urls in zone.purged} == {each["urls"][0] for each in applied(scenarios)}
+    assert not any(each["rulings"] for name, each in scenarios.items() if name != "call:rejected")
+
+
+async def test_each_change_shows_before_and_after_survives_a_lost_response_and_is_undone(home, zone):
+    www = zone.add(**WWW, content="192.0.2.1", ttl=300, tags=["team:web"])
+    caa = zone.add(**CAA, data={"flags": 0, "tag": "issue", "value": "old.example"})
+    calls = [
+        (
+            "create_dns_record",
+            WWW | {"content": "192.0.2.7"},
+            ["+ content: 192.0.2.7", "beside the new one: 192.0.2.1"],
+        ),
+        (
+            "update_dns_record",
+            WWW | {"record_id": www["id"], "content": "192.0.2.2", "proxied": True, "comment": "Moved"},
+            ["- content: 192.0.2.1", "+ content: 192.0.2.2", "- ttl: 300", "+ ttl: 1"],
+        ),
+        (
+            "update_dns_record",
+            CAA | {"record_id": caa["id"], "data": caa["data"] | {"value": "new.example"}},
+            ["old.example", "new.example"],
+        ),
+        ("delete_dns_record", WWW | {"content": "192.0.2.1"}, ["Delete the A record www.example.com", "- ttl: 300"]),
+        ("delete_dns_record", CAA | {"content": caa["content"]}, ["old.example"]),
+        ("change_setting", {"setting": "always_use_https", "value": "on"}, ["- value: off", "+ value: on"]),
+    ]
+    before = values(zone)
+    async with serving(home) as agent:
+        for tool, arguments, parts in calls:
+            waiting = await agent.propose(f"cloudflare_{tool}", arguments)
+            shown = (await page(home, waiting)).replace('"', "")
+            assert [part for part in parts if part not in shown] == [], shown
+            zone.requests.clear()
+            zone.lose_next_response()
+            done = await approved(agent, waiting)
+            assert (done["state"], len(zone.writes), values(zone) != before) == ("SUCCESS", 1, True), done
+            undone = await undo(agent, done)
+            assert (undone.get("state"), values(zone)) == ("SUCCESS", before), undone
+    assert stored_outside_secrets(home, TOKEN) == []
+
+
+async def test_a_colleagues_edit_stops_a_change_and_an_undo(home, zone):
+    www = zone.add(**WWW, content="192.0.2.1")
+    async with serving(home) as agent:
+        change = await agent.propose("cloudflare_update_dns_record", WWW | {"record_id": www["id"], "ttl": 60})
+        deletion = await agent.propose("cloudflare_delete_dns_record", WWW | {"content": "192.0.2.1"})
+        www["settings"] = {"ipv4_only": True}
+        for waiting in (change, deletion):
+            assert (await approved(agent, waiting))["error_code"] == "current_value_changed"
+        assert zone.writes == []
+
+        created = await agent.run("cloudflare_create_dns_record", CAA | {"type": "TXT", "content": '"a"'})
+        list(zone.records.values())[-1]["content"] = '"b"'
+        assert (await undo(agent, created)).get("state") != "SUCCESS"
+    assert len(zone.records) == 2
+
+
+async def test_an_agent_cannot_leave_the_zone(home, zone):
+    www = zone.add(**WWW, content="192.0.2.1")
+    calls = [
+        ("purge", {"urls": ["https://example.com/a", "https://example.com.other.example/a"]}, "url_not_allowed"),
+        ("purge", {"urls": ["https://example.com/a"], "purge_everything": True}, "invalid_argument"),
+        ("create_dns_record", {"name": "notexample.com", "type": "A", "content": "192.0.2.1"}, "name_not_allowed"),
+        ("update_dns_record", WWW | {"record_id": f"../../../other/dns_records/{www['id']}"}, "invalid_argument"),
+        ("update_dns_record", WWW | {"record_id": www["id"], "name": "test.example.com"}, "record_not_found"),
+        ("delete_dns_record", WWW | {"content": "192.0.2.9"}, "record_not_found"),
+        ("change_setting", {"setting": "../purge_cache", "value": "on"}, "invalid_argument"),
+        ("change_setting", {"setting": "waf", "value": "on"}, "setting_not_editable"),
+        ("change_setting", {"setting": "unheard_of", "value": "on"}, "setting_not_editable"),
+    ]
+    async with serving(home) as agent:
+        for tool, arguments, code in calls:
+            refused = await agent.propose(f"cloudflare_{tool}", arguments)
+            assert refused.get("error_code", refused.get("code")) == code, refused
+    assert zone.writes == []
+
+
+async def test_pages_refusals_and_an_expired_token(home, zone):
+    for number in range(101):
+        zone.add(name=f"host{number}", type="A", content="192.0.2.1")
+    async with serving(home) as agent:
+        assert "host100.example.com" in str(await agent.read("cloudflare_list_dns_records", page=2))
+        refused = await agent.run("cloudflare_create_dns_record", WWW | {"content": "not an address"})
+        assert (refused["state"], refused["error_code"], len(zone.records)) == ("FAILED", "9005", 101)
+
+        waiting = await agent.propose("cloudflare_purge", {"urls": ["https://example.com/"]})
+        zone.token = "the-renewed-token-5Hd02"
+        zone.requests.clear()
+        await agent.desk.approve(waiting)
+        await until(lambda: zone.writes)
+        (home.home / "secrets/cloudflare.token").write_text(zone.token)
+        await until(lambda: zone.purged)
+        assert ((await agent.settled(waiting))["state"], zone.purged) == ("SUCCESS", [["https://example.com/"]])
