@@ -369,6 +369,7 @@ class ApprovalScreen(RequestScreen):
         """Return what the approver must not overlook, by heading."""
         found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
         found |= self._content_cautions()
+        found["New or higher rating"] = self._rating_warnings()
         if self.subject.get("target", {}).get("mode") == "take_over":
             found[_TAKE_OVER_HEADING] = [self.subject.get("replaces", {}).get("title", self.slug)]
         if changed := self.subject.get("revision", {}).get("changed"):
@@ -416,6 +417,15 @@ class ApprovalScreen(RequestScreen):
             claims = claim_warnings(self.proposed, title)
         others = [each for each in subject.get("warnings") or () if not each.startswith(CLAIM_WARNING)]
         return {_CAUTIONS["warnings"]: others, _CLAIMS_HEADING: list(claims)}
+
+    def _rating_warnings(self) -> list[str]:
+        """A rating that only a draft or a withdrawn post had is new to readers."""
+        from execution.text._json_ld.figures import rating_warnings
+
+        becomes_public = self.action in ("publish_draft", "republish") or self.subject.get("visibility_change")
+        if self.live is None or becomes_public:
+            return rating_warnings(self.proposed)
+        return rating_warnings(self.proposed, self.live.content)
 
     def _describe_lost_text(self) -> Iterator[str]:
         """The content is compared as readers get it, because other markup for the same text is no loss."""

@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Final
 
 from execution.text._json_ld.documents import documents_in
 from execution.text._json_ld.essentials import rich_result_notes
+from execution.text._json_ld.figures import figures_in
 from execution.text._json_ld.words import DataLine, in_words
 from execution.text.outline import parse_outline
 from server._approvals.diff import collapse_whitespace
@@ -50,10 +51,13 @@ class SearchView:
 
     results: dict[str, SearchResult]
     dropped: str
+    figures: list[DataLine]
+    """The ratings and prices among the `data`."""
     data: list[DataLine]
     data_notes: list[str]
     sources: list[str]
     sources_note: str
+    not_checked: ClassVar[str] = "Remit has not checked that these values are true, or that they agree with the text."
 
     @property
     def fields(self) -> set[str]:
@@ -68,6 +72,10 @@ def search_view(subject: Mapping[str, Any], html: str) -> SearchView:
     return SearchView(
         results=_results(subject.get("search")),
         dropped=_DROPPED.format(subject["meta_description"]) if _drops_description(subject) else "",
+        figures=[
+            DataLine(0, collapse_whitespace(each.caption), collapse_whitespace(each.value))
+            for each in figures_in(documents)
+        ],
         data=[line._replace(text=collapse_whitespace(line.text)) for line in in_words(documents)],
         data_notes=rich_result_notes(documents),
         sources=sources,

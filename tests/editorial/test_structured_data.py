@@ -15,7 +15,7 @@ from tests.server.console.visitor import Visitor
 from tests.support.sampling import sampled
 from tests.support.wordpress.editing import PARAGRAPH, Site
 from tests.support.wordpress.plugins import SEO_PLUGINS, with_plugins
-from tests.support.wordpress.structured_data import RATED, faq, script
+from tests.support.wordpress.structured_data import RATED, document, faq, node, script
 
 QUESTION = "How long does plum jam keep?"
 TEXT = f"{QUESTION} It keeps for 6 months."
@@ -106,6 +106,42 @@ async def test_an_invented_rating_needs_its_own_look(room, arguments):
         assert "4.9 out of 5, from 9312 reviews" in screen
 
 
+def pan(rating):
+    offer = node("Offer", price="19.99", priceCurrency="EUR")
+    review = node("Review", author="Ann", reviewRating=node("Rating", ratingValue=rating))
+    return document("Product", name="Pan", offers=offer, review=review)
+
+
+async def test_a_new_or_raised_rating_is_a_risk_whatever_the_text_says(room):
+    site, text = Site(room), "Rated 3.5 out of 5, at €19.99."
+    new = await site.article("pan", content=text, structured_data=pan(5))
+    assert not await is_selectable(site, new)
+    for screen in await unfolded_screens(site, new):
+        assert ('adds a rating: "5 out of 5"' in screen, "has not checked" in screen) == (True, True)
+
+    number = await site.post(content=f"<p>{text}</p>{script(pan(3.5))}")
+    assert "raises a rating" in str((await site.shown(await site.edit(number, structured_data=pan(5))))["cautions"])
+    await room.token("--site blog --read-drafts")
+    draft = await site.post(content=f"<p>{text}</p>{script(pan(3.5))}", status="draft")
+    assert "adds a rating" in str((await site.shown(await site.edit(draft, status="publish")))["cautions"])
+
+
+async def test_an_edit_of_the_text_shows_the_ratings_and_prices_also_in_a_plan(room):
+    site, content = Site(room), f"<p>Rated 3.5 out of 5, at €19.99.</p>{script(pan(3.5))}"
+    alone, *others = [await site.post(content=content) for _ in range(3)]
+    status = await site.edit(alone, append="Enjoy.")
+    assert (await site.shown(status))["cautions"] == {}
+    for screen in await unfolded_screens(site, status):
+        assert re.search(r"Price of Pan:? 19.99 EUR.*Rating of Pan:? 3.5 out of 5", screen)
+
+    first, second = [(await room.query(post=str(each)))["edit"]["arguments"] for each in others]
+    raised = {"content": content.replace("3.5", "4.5"), "content_format": "html"}
+    plan = await room.propose(**first, replacements=[{"old": "19.99", "new": "24"}], more_edits=[second | raised])
+    page = html.unescape((await site.screens(plan))[0])
+    for part in ("Price of Pan: 19.99 EUR; Rating of Pan: 3.5 out of 5", 'the price "19.99"', "raises a rating"):
+        assert part in page
+
+
 async def test_an_edit_is_warned_only_of_the_claims_that_it_leaves_unsupported(room):
     site = Site(room)
     number = await site.post(title="6 jams", content=f"<p>{TEXT}</p>{script(FAQ)}{script(RATED)}")
@@ -150,7 +186,8 @@ async def test_the_list_of_sources_is_replaced_and_stays_last(room):
         assert (await site.article("jam", sources=sources, show_sources=True))["field"] == "sources"
     status = await site.article("jam", content=TEXT, sources=SOURCES[:1], show_sources=True, structured_data=FAQ)
     number = await site.draft(status)
-    assert "warnings" not in await site.approve(status)
+    (note,) = (await site.approve(status))["warnings"]
+    assert "rich result for FAQPage" in note
     await site.approve(await site.edit(number, append="Enjoy.", sources=SOURCES[1:], show_sources=True))
     assert plain_text((await site.stored(number))["content"]) == f"{TEXT} Enjoy. Sources food.example/sugar"
 

@@ -1,7 +1,8 @@
 """Find what structured data tells search engines and the text does not tell readers.
 
 Search engines penalize such markup. Dates, authors, summaries and URLs are not compared, because the theme shows them
-or nobody expects them in the text.
+or nobody expects them in the text. Ingredients and steps are not compared either: a text spells their quantities in too
+many ways. A claim that is found may still be false, so only one that is missing is ever reported.
 """
 
 from __future__ import annotations
@@ -42,16 +43,13 @@ _STATEMENTS: Final = {
     "acceptedAnswer": "answer",
     "suggestedAnswer": "answer",
     "award": "award",
-    "recipeIngredient": "ingredient",
-    "recipeInstructions": "step",
-    "step": "step",
     "review": "review",
     "reviewBody": "review",
 }
 """Properties whose value is a statement, or a node with the statement as its `text`."""
 _STATEMENTS_OF_TYPES: Final = {
     "name": {"Question": "question", "Event": "event", "Product": "product"},
-    "text": {"Question": "question", "Answer": "answer", "HowToStep": "step"},
+    "text": {"Question": "question", "Answer": "answer"},
 }
 
 

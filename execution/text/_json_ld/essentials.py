@@ -33,7 +33,7 @@ _AS_SUBJECT: Final[_Needs] = {
     "Product": ("name",),
     "Recipe": ("name",),
     "Review": ("itemReviewed", "reviewRating"),
-    "SoftwareApplication": ("name",),
+    "SoftwareApplication": ("name", "offers"),
     "VideoObject": ("name", "thumbnailUrl", "uploadDate"),
 }
 """For what the page is about. A node that is only mentioned, such as an article's publisher, needs less."""
@@ -55,8 +55,21 @@ _IN_PROPERTY: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("QAPage", "mainEntity"): ("name", "answerCount"),
     ("Question", "acceptedAnswer"): ("text",),
 }
-_FOR_RICH_RESULT: Final[_Needs] = {"Product": ("offers or review or aggregateRating",), "Recipe": ("image",)}
+_IN_PROPERTY_OF_SUBJECT: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
+    ("Event", "location"): ("address or url",),
+    ("SoftwareApplication", "offers"): ("price or lowPrice or priceSpecification",),
+}
+_FOR_RICH_RESULT: Final[_Needs] = {
+    "Product": ("offers or review or aggregateRating",),
+    "Recipe": ("image",),
+    "SoftwareApplication": ("review or aggregateRating",),
+}
 """These stop nothing. A picture has no URL before its upload, and an agent must not be driven to invent a rating."""
+_SUBTYPES: Final = {
+    "Event": re.compile(r"(?!Broadcast|Delivery|OnDemand|Publication)\w+Event|Festival|Hackathon"),
+    "SoftwareApplication": re.compile(r"(?:Mobile|Web)Application"),
+}
+_NO_FAQ_RESULT: Final = "Google no longer shows a rich result for FAQPage. Other search engines may still read it."
 _FAQ_BLOCK: Final = re.compile(r"<!--\s++wp:((?:yoast|rank-math)/faq-block)\s")
 
 
@@ -66,7 +79,8 @@ def problems_of(documents: list[Any], html: str) -> list[str]:
         return [problem]
     graph = _Graph(documents)
     problems = [*graph.lacking(graph.subjects, _AS_SUBJECT), *graph.lacking(graph.nodes, _ANYWHERE)]
-    problems += graph.incomplete_values()
+    problems += graph.incomplete_values(graph.nodes, _IN_PROPERTY)
+    problems += graph.incomplete_values(graph.subjects, _IN_PROPERTY_OF_SUBJECT)
     faq_pages = sum("FAQPage" in types_of(node) for node in graph.nodes)
     if faq_pages > 1:
         problems.append("a page can have only one FAQPage")
@@ -79,7 +93,10 @@ def rich_result_notes(documents: list[Any]) -> list[str]:
     """Return a sentence for each item that is meaningful, but gets no special search result."""
     graph = _Graph(documents)
     clauses = dict.fromkeys(graph.lacking(graph.subjects, _FOR_RICH_RESULT))
-    return [f"In the structured data, {clause} for a rich result on Google." for clause in clauses]
+    notes = [f"In the structured data, {clause} for a rich result on Google." for clause in clauses]
+    if any("FAQPage" in types_of(node) for node in graph.nodes):
+        notes.append(_NO_FAQ_RESULT)
+    return notes
 
 
 def _syntax_problem(documents: list[Any]) -> str:
@@ -108,15 +125,20 @@ class _Graph:
     def lacking(self, nodes: list[Node], needs: _Needs) -> Iterator[str]:
         for node in nodes:
             for kind in needs:
-                if kind in types_of(node) and (missing := _missing(node, needs[kind])):
+                if _is_a(node, kind) and (missing := _missing(node, needs[kind])):
                     yield f"{kind} needs {missing}"
 
-    def incomplete_values(self) -> Iterator[str]:
-        for (kind, name), needed in _IN_PROPERTY.items():
-            for value in values_of([node.get(name) for node in self.nodes if kind in types_of(node)]):
+    def incomplete_values(self, nodes: list[Node], needs: Mapping[tuple[str, str], tuple[str, ...]]) -> Iterator[str]:
+        for (kind, name), needed in needs.items():
+            for value in values_of([node.get(name) for node in nodes if _is_a(node, kind)]):
                 inner = self._merged[_identity(value)] if isinstance(value, dict) else {}
                 if missing := _missing(inner, needed):
                     yield f"each {name} of {kind} must be an object with {missing}"
+
+
+def _is_a(node: Node, kind: str) -> bool:
+    types = types_of(node)
+    return kind in types or (kind in _SUBTYPES and any(map(_SUBTYPES[kind].fullmatch, types)))
 
 
 def _identity(node: Node) -> str | int:

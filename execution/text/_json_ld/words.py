@@ -36,7 +36,7 @@ _PHRASES: Final = (
     {"text": "{}"},
 )
 """Properties that sum up a node. The first of each must be present."""
-_DEFAULT_BEST_RATING: Final = 5
+DEFAULT_BEST_RATING: Final = 5
 
 
 class DataLine(NamedTuple):
@@ -61,12 +61,12 @@ def _lines(name: str, values: Any, depth: int) -> Iterator[DataLine]:
             yield from _node_lines(name, value, depth)
         elif name != "@context" or not _SCHEMA_ORG.fullmatch(str(value)):
             text = short_name(value) if isinstance(value, str) else json.dumps(value)
-            yield DataLine(depth, _label(name) or "Unreadable", text)
+            yield DataLine(depth, label_of(name) or "Unreadable", text)
 
 
 def _node_lines(name: str, node: Node, depth: int) -> Iterator[DataLine]:
-    kind = ", ".join(map(_label, types_of(node)))
-    label = _label(name) or "Item"
+    kind = ", ".join(map(label_of, types_of(node)))
+    label = label_of(name) or "Item"
     if kind:
         label = kind if name in _NAMED_BY_TYPE or kind == label else f"{label} ({kind})"
     summary = _summary(node)
@@ -80,11 +80,12 @@ def _summary(node: Node) -> dict[str, str]:
     """Return the parts of a node's first line, by the property that each shows."""
     simple = {name: value for name, value in node.items() if isinstance(value, str | int | float)}
     if "bestRating" not in node and re.fullmatch(r"[\d.,]+", str(simple.get("ratingValue"))):
-        simple["bestRating"] = _DEFAULT_BEST_RATING
+        simple["bestRating"] = DEFAULT_BEST_RATING
     phrase = next((each for each in _PHRASES if next(iter(each)) in simple), {})
     return {name: part.format(simple[name]) for name, part in phrase.items() if name in simple}
 
 
-def _label(name: str) -> str:
+def label_of(name: str) -> str:
+    """Name a type or a property for a person."""
     words = " ".join(word if word.isupper() else word.lower() for word in _WORD_START.split(short_name(name)))
     return _LABELS.get(name) or words[:1].upper() + words[1:]

@@ -305,6 +305,10 @@ def _render_search(search: SearchView) -> Iterator[RenderableType]:
     if search.data:
         yield text_line("\nStructured data, for search engines:", "bold")
         yield quote_untrusted(map(str, search.data), {})
+        if search.figures:
+            yield text_line("Its ratings and prices:", "bold")
+            yield quote_untrusted(map(str, search.figures), {})
+        yield text_line(search.not_checked)
     for note in search.data_notes:
         yield text_line(note, "yellow")
     if search.sources:

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from execution.text._json_ld.claims import claim_warnings
 from execution.text._json_ld.documents import documents_in
 from execution.text._json_ld.essentials import problems_of, rich_result_notes
+from execution.text._json_ld.figures import figures_in, rating_warnings
 from execution.text._json_ld.words import in_words
 from tests.support.wordpress.structured_data import RATED, document, faq, node, script
 
@@ -35,20 +36,15 @@ def reviewed(rating):
         (priced("1299.50"), "Für 1.299,50 €."),
         (priced("25.00"), "<table><tr><td>€25</td><td>300 g</td></tr></table>"),
         (priced(0), "It is free."),
-        (document("HowTo", step=node("HowToStep", text="Step 2: Boil the jars.")), "<ol><li>Boil the jars.</li></ol>"),
         (faq("Which one is best?", "Copper is one of the best."), "Which is best? Copper."),
-        (document("HowTo", step="Boil the jars for 10 min."), "Boil the jars for 10 minutes."),
-        (document("Recipe", recipeIngredient=["2 eggs", "3 tbsp oil"]), "2 large fresh eggs, 3 tablespoons of oil"),
-        (document("Recipe", recipeIngredient="2 eggs"), "<table><tr><td>Eggs</td><td>2</td></tr></table>"),
+        (faq("How long?", "Boil the jars for 10 min."), "How long? Boil the jars for 10 minutes."),
+        (faq("How many?", "2 eggs"), "How many? 2 large fresh eggs"),
         (faq("How many?", "It serves 4. Enjoy."), "How many? It serves 4 people."),
         (reviewed(4), "We give it four stars."),
         (reviewed("4"), "★★★★☆"),
         (KEEPS, "<h2>How long will plum jam last?</h2><p>In a cool cupboard, a sealed jar keeps six months.</p>"),
         (faq("果酱能保存多久", "密封后可以保存6个月。"), "<h2>果酱能保存多久</h2>果酱密封后可以保存 6 个月。"),
-        (
-            document("Recipe", recipeIngredient=["1 1/2 kg plums"], recipeInstructions="Halve the plums."),
-            "Halving 1½kg of plums",
-        ),
+        (faq("How much?", "Halve 1 1/2 kg plums."), "How much? Halving 1½kg of plums"),
     ],
 )
 def test_what_the_text_says_in_any_spelling_is_no_risk(data, text):
@@ -102,6 +98,10 @@ def test_the_same_number_of_something_else_does_not_support_an_answer(title, tex
         (graph(node("Article"), node("Event", name="Fair")), "startDate, location"),
         (document("Product", name="Pan", aggregateRating=node("AggregateRating", ratingValue=4)), "ratingCount"),
         (priced(None), "price"),
+        (document("MusicEvent", name="Gig", startDate="2027-05-03", location=node("Place", name="Hall")), "address"),
+        (document("Event", name="Fair", startDate="2027-05-03", location="Hall"), "address"),
+        (document("SoftwareApplication", name="Timer"), "offers"),
+        (document("WebApplication", name="Timer", offers=node("Offer", priceCurrency="EUR")), "price"),
         (graph(), "@type"),
     ],
 )
@@ -111,7 +111,7 @@ def test_a_missing_essential_is_named(data, named):
 
 def test_references_mentions_and_unknown_types_pass():
     question = {"@id": "#q", **KEEPS["mainEntity"][0]}
-    article = node("Article", about=node("Event", name="Fair"))
+    article = node("Article", about=node("Event", name="Fair", location="Hall"))
     data = graph(node("FAQPage", mainEntity={"@id": "#q"}), question, article, node("Comet"), priced(0))
     assert problems_of([data], "") == []
 
@@ -123,6 +123,61 @@ def test_an_seo_plugins_block_counts_as_an_faq_page():
 def test_a_recipe_without_a_picture_gets_only_a_note():
     recipe = [document("Recipe", name="Jam")]
     assert (problems_of(recipe, ""), "image" in rich_result_notes(recipe)[0]) == ([], True)
+
+
+def test_an_app_without_a_rating_and_an_faq_get_only_a_note():
+    for data, named in ((document("SoftwareApplication", name="Timer", offers={"price": 0}), "review"), (KEEPS, "FAQ")):
+        (note,) = rich_result_notes([data])
+        assert (problems_of([data], ""), named in note) == ([], True)
+
+
+def test_ingredients_and_steps_are_not_compared():
+    steps = [node("HowToStep", text="Use a 9x13 pan."), "Bake for 20 minutes."]
+    recipe = document("Recipe", name="Pie", recipeIngredient=["2 tsp salt"], recipeInstructions=steps)
+    assert claim_warnings(f"Two teaspoons of salt, in a 9×13 pan.{script(recipe)}", "Pie") == ()
+
+
+def test_ratings_and_prices_are_listed_at_any_depth_and_under_any_type():
+    offer = node("Offer", priceCurrency="EUR", priceSpecification={"minPrice": 5, "priceType": "ListPrice"})
+    review = node("Review", name="Superb", reviewRating={"s:ratingValue": {"@value": "9"}, "bestRating": 10})
+    data = graph(
+        node("ItemList", itemListElement=[{"item": node("Comet", name="Halley", review=review, offers=[offer])}]),
+        node("SoftwareApplication", operatingSystem="Linux", contentRating="PG-13", starRating="★★★"),
+        node("JobPosting", baseSalary=node("MonetaryAmount", currency="USD", value={"value": 40})),
+        {"@context": {"stars": "schema:ratingValue"}, "stars": 4},
+    )
+    assert [(each.caption, each.value) for each in figures_in([data])] == [
+        ("Rating of Halley", "9 out of 10"),
+        ("Min price of Halley", "5 EUR"),
+        ("Rating of Software application", "★★★"),
+        ("Base salary of Job posting", "40 USD"),
+        ("Rating", "4 out of 5"),
+    ]
+
+
+def rated(value, name="Pan", **more):
+    return script(document("Product", name=name, aggregateRating={"ratingValue": value, **more}))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "verb"),
+    [
+        ("", "Rated 3.5 out of 5." + rated(5), "adds"),
+        (rated(3.5), rated(5), "raises"),
+        (rated("4,2"), rated("4,5"), "raises"),
+        (rated(4.125), rated(4.5), "raises"),
+        (rated(4, bestRating=10), rated(4), "raises"),
+        (rated(4, reviewCount=3), rated(4, reviewCount=300), "raises"),
+        (rated("4/10"), rated("4/5"), "raises"),
+        (rated(5), rated(5) + rated(4, name="Pot"), "adds"),
+        (rated(5) + rated(3, name="Pot"), rated(3) + rated(5, name="Pot"), "raises"),
+        (rated(5), rated(3.5), ""),
+        (rated(5), rated("5.0"), ""),
+        (rated(5) + rated(3, name="Pot"), "New text." + rated(3, name="Pot") + rated(5), ""),
+    ],
+)
+def test_only_a_new_or_higher_rating_is_a_risk(before, after, verb):
+    assert [warning.split()[3] for warning in rating_warnings(after, before)] == verb.split()
 
 
 def test_a_broken_script_is_reported_and_shown():
@@ -144,4 +199,5 @@ def test_values_of_any_shape_are_checked_and_shown(value):
     data = document("FAQPage", mainEntity=value)
     problems_of([data], "")
     claim_warnings(script(data), "")
+    rating_warnings(script(data), script(RATED))
     assert str(in_words([data])).count("canary") == str(data).count("canary")

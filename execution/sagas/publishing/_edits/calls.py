@@ -31,6 +31,8 @@ from execution.sagas.publishing._site.search.support import check_search_fields
 from execution.sagas.publishing._site.target import for_post_type
 from execution.sagas.publishing._site.visibility import visibility_notes
 from execution.sagas.publishing.params import PublishParams, guarded_stamps
+from execution.text._json_ld.documents import documents_in
+from execution.text._json_ld.figures import figures_in, rating_warnings
 from execution.text._line_diff import unified_diff
 
 _OWN_APPROVAL: Final = {
@@ -98,13 +100,21 @@ async def _preview(
             return findings
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
     hidden = (f"Invisible character: {each}" for each in params.hidden)
+    ratings = rating_warnings(content, "" if "status" in params.named else base.content)
+    fields = {"URL": base.url, **changed_values(params, base), **await alt_text_fields(ports, params, now_ms)}
     return CallPreview(
         diff="\n".join(diff),
-        fields={"URL": base.url, **changed_values(params, base), **await alt_text_fields(ports, params, now_ms)},
-        warnings=(*notes, *params.warnings, *frozen["edit"].get("stays", ()), *hidden),
+        fields=fields | _ratings_and_prices(content),
+        warnings=(*notes, *params.warnings, *ratings, *frozen["edit"].get("stays", ()), *hidden),
         # A plan reports only the message of a finding.
         findings=tuple(replace(each, message=each.message or each.detail) for each in findings),
     )
+
+
+def _ratings_and_prices(content: str) -> dict[str, str]:
+    """A diff shows only what changes, and these may no longer fit the changed text."""
+    figures = "; ".join(f"{each.caption}: {each.value}" for each in figures_in(documents_in(content)))
+    return {"ratings and prices in the structured data (not checked)": figures} if figures else {}
 
 
 async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> list[str] | CannotTell | None:
