@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import date
+from datetime import date, datetime, time
 from typing import Any, Final
 
 from execution.core.events import canonical
@@ -19,6 +19,13 @@ _FORMATS: Final = {
     "email": (re.compile(r"[^\s@<>]+@[\w-]+(?:\.[\w-]+)+"), "an email address"),
 }
 """WordPress rewrites or refuses other values."""
+_TIME_FORMATS: Final = {
+    "`Ymd`": (date.fromisoformat, "%Y%m%d", "a date such as 2027-05-03"),
+    "`Y-m-d H:i:s`": (datetime.fromisoformat, "%Y-%m-%d %H:%M:%S", "a date and time such as 2027-05-03 09:30"),
+    "`H:i:s`": (time.fromisoformat, "%H:%M:%S", "a time such as 09:30"),
+}
+"""ACF names the format only in a field's description, and would store any text."""
+_ONE_DIGIT_HOUR: Final = re.compile(r"(?<![\d:])(?=\d:)")
 _LOWER_BOUNDS: Final = {"minimum": "", "minItems": " items"}
 _UPPER_BOUNDS: Final = {"maximum": "", "maxItems": " items", "maxLength": " characters"}
 
@@ -102,12 +109,23 @@ def _scalar_value(key: str, value: Any, schema: Schema) -> Any:
         pattern, expected = _FORMATS[schema["format"]]
         if not pattern.fullmatch(converted):
             raise refusal(key, f"needs {expected}.")
-    if "`Ymd`" not in schema.get("description", ""):
-        return converted
+    for mark in _TIME_FORMATS:
+        if mark in schema.get("description", ""):
+            return _in_time_format(key, converted, mark)
+    return converted
+
+
+def _in_time_format(key: str, text: str, mark: str) -> str:
+    parse, stored_format, expected = _TIME_FORMATS[mark]
     try:
-        return f"{date.fromisoformat(converted):%Y%m%d}"  # ACF would store any text as a date
+        parsed = parse(_ONE_DIGIT_HOUR.sub("0", text.strip()))
     except ValueError:
-        raise refusal(key, "needs a date such as 2027-05-03.") from None
+        raise refusal(key, f"needs {expected}.") from None
+    if getattr(parsed, "tzinfo", None) is not None:
+        raise refusal(key, f"stores no time zone. Send the site's local time, as {expected}.")
+    if "H" in mark and ":" not in text:  # Python would read a bare day as midnight, and "2027" as 20:27
+        raise refusal(key, f"needs {expected}.")
+    return format(parsed, stored_format)
 
 
 def _in_declared_type(key: str, value: Any, types: set[str]) -> Any:
