@@ -21,6 +21,9 @@ http = httpx.Client(headers={"Accept": "application/json, text/event-stream"}, t
 
 
 def sign_in() -> None:
+    for name in ("REMIT_URL", "REMIT_TOKEN_URL", "REMIT_CLIENT_ID", "REMIT_CLIENT_SECRET"):
+        if not environ.get(name):
+            sys.exit(f"{name} is not set. Load the output of `remit bot add` into the environment.")
     login = (environ["REMIT_CLIENT_ID"], environ["REMIT_CLIENT_SECRET"])
     response = httpx.post(environ["REMIT_TOKEN_URL"], auth=login, data={"grant_type": "client_credentials"}, timeout=60)
     http.headers["Authorization"] = f"Bearer {body_of(response)['access_token']}"
@@ -48,7 +51,7 @@ def call(tool: str, **arguments: object) -> dict:
 
 def propose(request_id: str, **arguments: object) -> None:
     """The request ID makes a second run harmless. The outcome comes through the webhook, so this does not wait."""
-    result = call("propose_publish", request_id=request_id, wait_seconds=0, **arguments)
+    result = call("propose_publish", request_id=request_id, **{"wait_seconds": 0} | arguments)
     print(request_id, f"refused: {result['fix']}" if "code" in result else result["command_id"])
 
 
@@ -62,11 +65,27 @@ def cover_picture(title: str) -> bytes:
     return png
 
 
-def publish(path: str) -> None:
-    for article in json.loads(Path(path).read_text(encoding="utf-8")):
+def read_articles(path: str) -> list[dict]:
+    """Check the whole file first, so that a mistake in it does not leave half of it proposed."""
+    try:
+        articles = json.loads(Path(path).read_bytes())  # unlike text, bytes may begin with a byte order mark
+    except (OSError, ValueError) as error:
+        sys.exit(f"Cannot read {path} as JSON: {error}")
+    if not isinstance(articles, list) or not all(isinstance(article, dict) for article in articles):
+        sys.exit(f"{path} must hold a list of articles, each a JSON object.")
+    for number, article in enumerate(articles, start=1):
+        for name in ("slug", "title"):
+            if not isinstance(article.get(name), str) or not article[name].strip():
+                sys.exit(f"Article {number} in {path} has no {name}. Nothing was proposed.")
+    return articles
+
+
+def publish(articles: list[dict]) -> None:
+    for article in articles:
         upload = post("uploads", content=cover_picture(article["title"]))
         cover = {"featured_image": upload["reference"], "featured_image_alt": article["title"]}
-        propose(article["slug"], site=SITE, article_id=article["slug"], version=1, **article, **cover)
+        defaults = {"request_id": article["slug"], "site": SITE, "article_id": article["slug"], "version": 1, **cover}
+        propose(**defaults | article)
 
 
 def refresh(slug: str, title: str, paragraph: str) -> None:
@@ -77,12 +96,20 @@ def refresh(slug: str, title: str, paragraph: str) -> None:
     propose(f"{slug}-refresh-{time.strftime('%Y-%m-%d')}", **found["edit"]["arguments"], **changes)
 
 
-match sys.argv[1:]:
-    case ["publish", path]:
-        sign_in()
-        publish(path)
-    case ["refresh", slug, title, paragraph]:
-        sign_in()
-        refresh(slug, title, paragraph)
-    case _:
-        sys.exit(__doc__)
+def main() -> None:
+    match sys.argv[1:]:
+        case ["publish", path]:
+            articles = read_articles(path)
+            sign_in()
+            publish(articles)
+        case ["refresh", slug, title, paragraph]:
+            sign_in()
+            refresh(slug, title, paragraph)
+        case _:
+            sys.exit(__doc__)
+
+
+try:
+    main()
+except httpx.TransportError as error:
+    sys.exit(f"Cannot reach Remit ({error}). Check that `remit up` is running, and run this again.")
