@@ -22,12 +22,15 @@
  *   GET /remit/v1/headers     Tells any caller whether its Authorization header reached PHP.
  *
  * Creates with the same key, and updates of the same post, are serialized with a database lock (GET_LOCK) that ends with the
- * request. Databases with several writable servers do not share these locks; use key_strategy = "slug" there.
+ * request. Where the database refuses GET_LOCK, a row in the options table is the lock. Databases with several writable
+ * servers do not share the locks of GET_LOCK; use key_strategy = "slug" there.
  */
 
 defined('ABSPATH') || exit;
 
 const REMIT_LOCK_S = 4; // after this wait, a request gets 503 remit_busy and writes nothing
+const REMIT_ROW_LOCK_S = 60; // a killed request leaves its row behind, so Remit takes over one of this age
+const REMIT_ROW_LOCK_FOR_PEOPLE_S = 2; // a person's save takes it over sooner, and the earlier holder then writes nothing
 const REMIT_POST_TYPES = ['post', 'page'];
 const REMIT_SEO_KEYS = [
     '_yoast_wpseo_metadesc', 'rank_math_description', '_seopress_titles_desc', 'advanced_seo_description', '_aioseo_description',
@@ -164,14 +167,14 @@ function remit_before_create($post, $request) {
 }
 
 function remit_before_update($post, $request) {
-    if (!remit_lock("post:$post->ID")) {
+    $expected = $request->get_header('if_match');
+    if (!remit_lock("post:$post->ID", $expected !== null)) {
         return remit_busy();
     }
-    $expected = $request->get_header('if_match');
+    clean_post_cache($post->ID); // anything read before taking the lock may be stale
     if ($expected === null) {
         return $post;
     }
-    clean_post_cache($post->ID); // anything read before taking the lock may be stale
     $found = get_post($post->ID);
     if (!$found || trim($expected, '"') !== remit_version($found)) {
         return new WP_Error('remit_stale', 'The post has changed since Remit read it.', ['status' => 412]);
@@ -179,6 +182,7 @@ function remit_before_update($post, $request) {
     if ($found->post_status !== 'draft') {
         wp_save_post_revision($found->ID); // a save stores only the new text, and an imported post has no revision of the old
     }
+    remit_check_lock_before_write($found->ID);
     return $post;
 }
 
@@ -195,17 +199,104 @@ function remit_version($post) {
     return $post->post_status . '/' . mysql_to_rfc3339($modified) . '/' . hash('sha256', $texts);
 }
 
-/** Held until the request ends. Names are per site: several sites may share a database server. */
-function remit_lock($what) {
+/** Names are per site: several sites may share a database server. */
+function remit_lock_name($what) {
     global $wpdb;
-    $name = 'remit:' . md5(DB_NAME . ':' . $wpdb->prefix . ':' . $what);
-    $taken = (string) $wpdb->get_var($wpdb->prepare('SELECT GET_LOCK(%s, %d)', $name, REMIT_LOCK_S)) === '1';
+    return 'remit:' . md5(DB_NAME . ':' . $wpdb->prefix . ':' . $what);
+}
+
+/** Return whether the request may write. The lock is held until it ends. A write with a precondition needs the lock. */
+function remit_lock($what, $has_precondition = true) {
+    global $wpdb;
+    $name = remit_lock_name($what);
+    $was_suppressed = $wpdb->suppress_errors();
+    $result = (string) $wpdb->get_var($wpdb->prepare('SELECT GET_LOCK(%s, %d)', $name, REMIT_LOCK_S));
+    $wpdb->suppress_errors($was_suppressed);
+    if ($result === '') { // an error, whereas 0 means that another request has the lock
+        $age_s = $has_precondition ? REMIT_ROW_LOCK_S : REMIT_ROW_LOCK_FOR_PEOPLE_S;
+        return Remit_Row_Lock::take($name, $age_s) || !$has_precondition;
+    }
+    $taken = $result === '1';
     if ($taken) {
         add_action('shutdown', function () use ($wpdb, $name) {
             $wpdb->get_var($wpdb->prepare('SELECT RELEASE_LOCK(%s)', $name));
         }, PHP_INT_MAX);
     }
     return $taken;
+}
+
+/** A person's save can take over a row lock while this request stalls. The version that it checked is then outdated. */
+function remit_check_lock_before_write($post_id) {
+    $name = remit_lock_name("post:$post_id");
+    $check = function ($updated_id) use ($post_id, $name, &$check) {
+        if ((int) $updated_id !== $post_id) {
+            return;
+        }
+        remove_action('pre_post_update', $check, PHP_INT_MAX); // after the first write, a refusal would be untrue
+        if (Remit_Row_Lock::is_lost($name)) {
+            $busy = rest_convert_error_to_response(remit_busy());
+            status_header($busy->get_status());
+            header('Content-Type: application/json; charset=UTF-8');
+            exit(wp_json_encode($busy->get_data()));
+        }
+    };
+    add_action('pre_post_update', $check, PHP_INT_MAX);
+}
+
+/** A lock that rests on the unique names of options. Its value is the time and a token of the holder. */
+class Remit_Row_Lock {
+    private static $held = [];
+
+    /** Wait for the lock, or until its holder has had it for $age_s seconds. */
+    public static function take($name, $age_s) {
+        if (isset(self::$held[$name]) && !self::is_lost($name)) { // a batch can save one post twice
+            return true;
+        }
+        $insert = "INSERT IGNORE INTO %options (option_name, option_value, autoload) VALUES (%s, %s, 'no')";
+        $take_over = 'UPDATE %options SET option_value = %s
+            WHERE option_name = %s AND CAST(LEFT(option_value, 10) AS UNSIGNED) < %d';
+        $until = microtime(true) + REMIT_LOCK_S;
+        do {
+            $value = self::new_value();
+            if (self::changes_row($insert, $name, $value) || self::changes_row($take_over, $value, $name, time() - $age_s)) {
+                self::$held[$name] = $value;
+                add_action('shutdown', function () use ($name) {
+                    $release = 'DELETE FROM %options WHERE option_name = %s AND option_value = %s';
+                    self::changes_row($release, $name, self::$held[$name]);
+                }, PHP_INT_MAX);
+                return true;
+            }
+            usleep(100000);
+        } while (microtime(true) < $until);
+        return false;
+    }
+
+    /** Whether another request has taken the lock over. If not, its age starts again. */
+    public static function is_lost($name) {
+        if (!isset(self::$held[$name])) {
+            return false;
+        }
+        $value = self::new_value();
+        $renew = 'UPDATE %options SET option_value = %s WHERE option_name = %s AND option_value = %s';
+        if (!self::changes_row($renew, $value, $name, self::$held[$name])) {
+            return true;
+        }
+        self::$held[$name] = $value;
+        return false;
+    }
+
+    private static function new_value() {
+        return time() . ':' . bin2hex(random_bytes(8));
+    }
+
+    /** A cluster reports a conflict as an error. The functions for options would also go through a cache. */
+    private static function changes_row($statement, ...$values) {
+        global $wpdb;
+        $was_suppressed = $wpdb->suppress_errors();
+        $changed = $wpdb->query($wpdb->prepare(str_replace('%options', $wpdb->options, $statement), $values));
+        $wpdb->suppress_errors($was_suppressed);
+        return $changed === 1;
+    }
 }
 
 function remit_busy() {
