@@ -17,10 +17,12 @@ from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
 from adapters.wordpress._field_reads import fields_of_post, fields_of_type
 from adapters.wordpress._parts import WordPressParts
+from adapters.wordpress._read_cache import Keep
 from adapters.wordpress._save_filter import removed_by_account
 from adapters.wordpress._search_fields import LISTED_FIELDS, parse_search_settings, search_summary
 from adapters.wordpress._search_reads import printed_result
 from adapters.wordpress._structure import WordPressStructure
+from adapters.wordpress._type_access import TYPE_ROLE_ADVICE
 from adapters.wordpress.posts import marked_object, parse_post
 from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import PER_PAGE, PostNotFound, WordPressReader, is_blocked_route
@@ -63,6 +65,12 @@ _NOT_EDITABLE: Final = (
     "Remit's WordPress account may not edit this post, so `content` is its rendered text. The privacy policy page "
     "needs manage_privacy_options, which an Administrator has. The user can grant that, or edit it in WordPress."
 )
+_TYPE_NOT_EDITABLE: Final = (
+    'Remit\'s WordPress account may not edit this post of the type "{}", so `content` is its rendered text. '
+    + TYPE_ROLE_ADVICE
+)
+_TYPES_NOT_SEARCHED: Final = "{} posts of the type {}, because Remit's WordPress account may not edit it. "
+_FORBIDDEN: Final = "forbidden type"
 _LISTS_POSTS: Final = (
     "This page lists the site's posts, and WordPress never shows its own content. The text around the list is in the "
     'theme, such as post="template:home". Other fields can be edited.'
@@ -183,7 +191,11 @@ class WordPressBrowser:
 
     @property
     def _account_limit(self) -> Row:
-        return {"not_searched": _OWN_POSTS_ONLY} if self.own_posts_only else {}
+        if self.own_posts_only:
+            return {"not_searched": _OWN_POSTS_ONLY}
+        hidden = {name: self.read.cache.get(Keep.FOR_RUN, (_FORBIDDEN, base)) for name, base in self.post_types.items()}
+        limits = "".join(_TYPES_NOT_SEARCHED.format(which, f'"{name}"') for name, which in hidden.items() if which)
+        return {"not_searched": limits + TYPE_ROLE_ADVICE} if limits else {}
 
     @property
     def _post_type_endpoints(self) -> tuple[str, ...]:
@@ -236,8 +248,22 @@ class WordPressBrowser:
         if not isinstance(row, CannotTell) or row.code != "not_authorised":
             return _raise_if_read_failed(row)
         _raise_if_read_failed(await self.read.authority())
-        public = [] if self.own_posts_only else await self._rows_as_rendered(base, {"include": post_id})
+        public = await self._rows_of_forbidden_type(base, {"include": post_id})
         return public[0] if public else PostNotFound()
+
+    async def _rows_of_forbidden_type(self, base: str, query: dict[str, str]) -> list[Row]:
+        """Return what a visitor could read, and remember for the result's note what is missing."""
+        if self.own_posts_only:
+            return []
+        try:
+            rows = await self._rows_as_rendered(base, query)
+        except ReadFailed as error:
+            if error.code != "not_authorised":
+                raise
+            self.read.cache.put(Keep.FOR_RUN, (_FORBIDDEN, base), "All")
+            return []
+        self.read.cache.put(Keep.FOR_RUN, (_FORBIDDEN, base), "Unpublished")
+        return rows
 
     async def _rows_as_rendered(self, base: str, query: dict[str, str]) -> list[Row]:
         """Return published posts with their rendered texts in place of the stored ones."""
@@ -245,7 +271,7 @@ class WordPressBrowser:
         return [
             row | {name: {"raw": row[name]["rendered"]} for name in TEXTS if name in row} | {_READ_ONLY: True}
             for row in rows
-            if not row["content"].get("protected")
+            if not row.get("content", {}).get("protected")
         ]
 
     async def _patterns_in(self, content: str, *, readable: bool) -> list[Row]:
@@ -319,7 +345,8 @@ class WordPressBrowser:
                 return await self._visible_rows(base, query | {"_fields": _SUMMARY}, count, unpublished)
             if error.code != "not_authorised" or base == "posts":
                 raise
-            return []  # the account may not list this type
+            selection = {name: value for name, value in query.items() if name not in ("_fields", "status")}
+            return await _matching_rows(await self._rows_of_forbidden_type(base, selection), wanted, count)
         if base == "pages" and len(seen) < PER_PAGE and (wanted or "slug" in query):
             # WordPress leaves the privacy policy out of an Editor's list.
             others = {name: query[name] for name in ("search", "slug") if name in query} | {"exclude": ",".join(seen)}
@@ -446,7 +473,7 @@ class WordPressBrowser:
             seo=seo_object(post.search.stored),
             meta={name: meta[name] for name in self.custom_fields if name in meta},
             footnotes=str(meta.get("footnotes") or ""),
-            cannot_edit=_NOT_EDITABLE if row.get(_READ_ONLY) else "",
+            cannot_edit=_why_not_editable(row),
             content_unused=await self._why_content_is_unused(row),
             **_raise_if_read_failed(await fields_of_post(self.read, row, self.custom_fields)),
         )
@@ -505,6 +532,12 @@ def _matching_parts(parts: list[LivePost], wanted: TextSearch | None) -> list[Ro
             row["matches"] = wanted.excerpts(text)
         rows.append(row | ({"cannot_edit": part.cannot_edit} if wanted and part.cannot_edit else {}))
     return rows
+
+
+def _why_not_editable(row: Row) -> str:
+    if not row.get(_READ_ONLY):
+        return ""
+    return _NOT_EDITABLE if row["type"] in ("post", "page") else _TYPE_NOT_EDITABLE.format(row["type"])
 
 
 def _search_entry(row: Row) -> Row:

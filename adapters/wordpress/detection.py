@@ -13,6 +13,7 @@ from urllib.parse import urljoin, urlsplit
 from adapters.transport.network import LOOPBACK, NetworkSettings
 from adapters.transport.responses import NoReply, Reply, UnreadableResponse
 from adapters.wordpress._host_responses import host_obstacle
+from adapters.wordpress._type_access import editable_types
 from adapters.wordpress.diagnostics import PLUGIN_REVISION
 from adapters.wordpress.posts import error_code, parse_response_json
 from adapters.wordpress.rest import API, WordPressReader
@@ -69,6 +70,8 @@ class DetectedSite:
     """The custom post types, with their REST bases."""
     publishable_types: frozenset[str] = frozenset()
     """The custom post types that this account can edit and that visitors can view."""
+    forbidden_types: frozenset[str] = frozenset()
+    """The custom post types that this account may not edit."""
 
 
 def site_url(pasted: str) -> str:
@@ -124,7 +127,7 @@ async def detect_site(url: str, user: str, password: str, network: NetworkSettin
         about = _as_object(_json_body(await http.get("/wp-json/remit/v1/plugin"))) if plugin else {}
         types = _as_object(_json_body(await http.get(f"{API}/types")))
         post_types = _custom_types(types)
-        publishable_types = await _publishable_types(http, post_types)
+        editable = await editable_types(http) if post_types else None
     index = _as_object(index)
     revision = about.get("revision")
     version = str(about.get("seo_plugin_version", ""))
@@ -149,7 +152,8 @@ async def detect_site(url: str, user: str, password: str, network: NetworkSettin
         exposed_search_fields=_exposed_search_fields(_as_object(post.get("meta"))),
         is_closed_to_search_engines=about.get("public") is False,
         post_types=post_types,
-        publishable_types=publishable_types,
+        publishable_types=_publishable_types(post_types, editable or {}),
+        forbidden_types=frozenset(() if editable is None else post_types.keys() - editable.keys()),
     )
 
 
@@ -170,11 +174,8 @@ def _custom_types(types: Mapping[str, JsonValue]) -> dict[str, str]:
     return {name: base for name, base in bases.items() if _CUSTOM_TYPE.fullmatch(name) and _REST_BASE.fullmatch(base)}
 
 
-async def _publishable_types(http: WordPressHttp, post_types: Mapping[str, str]) -> frozenset[str]:
+def _publishable_types(post_types: Mapping[str, str], editable: Mapping[str, JsonValue]) -> frozenset[str]:
     """Plugins keep their own data in types that have no pages. Only the `edit` context tells them apart."""
-    if not post_types:
-        return frozenset()
-    editable = _as_object(_json_body(await http.get(f"{API}/types", {"context": "edit"})))
     return frozenset(name for name in post_types if _as_object(editable.get(name)).get("viewable"))
 
 
