@@ -34,6 +34,7 @@ from adapters.wordpress._parts import WordPressParts
 from adapters.wordpress._plugin_use import PluginUse
 from adapters.wordpress._search_reads import WordPressSearch
 from adapters.wordpress._structure import WordPressStructure
+from adapters.wordpress._type_access import check_post_types
 from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.media import WordPressMedia
 from adapters.wordpress.posts import (
@@ -69,7 +70,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Listing, Symptom
-from execution.ports._post_fields import TEXTS
+from execution.ports._post_fields import REDIRECTS_MOVES, TEXTS
 from execution.ports.wordpress import PublicPage, Rendering
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
@@ -378,7 +379,8 @@ class WordPressSite:
         post = await self._read.by_id(post_id, self._kind)
         if not isinstance(post, Post):
             return CannotTell(code="gone") if isinstance(post, PostNotFound) else post
-        return {**post.values, "url": post.link, "version": post.version, "raw_hash": post.raw_hash}
+        about = {"url": post.link, "version": post.version, "raw_hash": post.raw_hash}
+        return {**post.values, **about, REDIRECTS_MOVES: post.redirects_moves}
 
     async def with_slug(self, *, slug: str) -> tuple[Receipt, ...] | CannotTell:
         rows = await self._read.by_slugs((slug,), self._kind)
@@ -467,7 +469,8 @@ class WordPressSite:
     async def probe(self) -> tuple[Symptom, ...]:
         wrong = await self.check()
         page = [] if wrong else await check_home_page(self._public, self.parts.home)
-        return (*await diagnose(self._system, wrong, self.key_strategy), *page)
+        types = [] if wrong else await check_post_types(self._system, self.browser.post_types)
+        return (*await diagnose(self._system, wrong, self.key_strategy), *page, *types)
 
     async def _write_live_post(self, post_id: str, expected_version: str, article: Article) -> Prepared:
         _check_post_id(post_id)

@@ -68,6 +68,7 @@ class Post:
     seo_descriptions: tuple[str, ...] = ()
     parent: int = 0
     protected: bool = False
+    redirects_moves: bool = False
     other: Mapping[str, Any] = field(default_factory=dict, hash=False)
     search: SearchSettings = field(default_factory=SearchSettings)
 
@@ -243,6 +244,7 @@ def parse_post(value: JsonValue) -> Post:
         search=parse_search_settings(value),
         parent=integer_field(value, "parent") if "parent" in value else 0,
         protected=bool(value.get("password")),
+        redirects_moves=value.get("remit_redirects_moves") is True,
         other={
             **added_values(value),
             "author": value.get("author", 0),

@@ -3,6 +3,9 @@
  * The REST field remit_redirect: where the URL of a post leads while the post is taken down.
  *
  * The target is a URL of this site, or a path. An empty value removes the redirect, and so does publishing the post.
+ *
+ * The former URLs of a page and of the pages below it also redirect, whoever changed its slug or parent. WordPress does
+ * that only for types without a hierarchy. The field remit_redirects_moves tells Remit so.
  */
 
 namespace Remit;
@@ -11,6 +14,7 @@ defined('ABSPATH') || exit;
 
 const REDIRECT_TARGET = '_remit_redirect';
 const REDIRECT_SOURCE = '_remit_redirect_from';
+const FORMER_LOCATION = '_remit_former_location';
 const REDIRECT_HOPS_MAX = 10;
 
 function register_redirect_field($type) {
@@ -22,6 +26,12 @@ function register_redirect_field($type) {
         },
         'update_callback' => fn($target, $post) => write_redirect($post, $target),
     ]);
+    if (is_post_type_hierarchical($type)) {
+        register_rest_field($type, 'remit_redirects_moves', [
+            'schema' => ['type' => 'boolean', 'context' => ['edit'], 'readonly' => true],
+            'get_callback' => '__return_true',
+        ]);
+    }
     add_filter("rest_pre_insert_$type", function ($post, $request) use ($type) {
         $target = $request['remit_redirect'];
         if (is_wp_error($post) || $target === null || $target === read_text($post->ID ?? 0, REDIRECT_TARGET)) {
@@ -84,11 +94,26 @@ function published_location($post) {
     return location(get_permalink($published));
 }
 
-/** Return where this location redirects, or '' if it does not. The latest redirect wins. */
-function redirect_target($location) {
+/** Return the ID of the post that last left this location, by a move or with a redirect, or 0. */
+function last_occupant($location) {
     global $wpdb;
-    $find = "SELECT post_id FROM $wpdb->postmeta WHERE meta_key = %s AND meta_value = %s ORDER BY meta_id DESC LIMIT 1";
-    return read_text((int) $wpdb->get_var($wpdb->prepare($find, REDIRECT_SOURCE, $location)), REDIRECT_TARGET);
+    $find = "SELECT post_id FROM $wpdb->postmeta WHERE meta_key IN (%s, %s) AND meta_value = %s ORDER BY meta_id DESC LIMIT 1";
+    return (int) $wpdb->get_var($wpdb->prepare($find, REDIRECT_SOURCE, FORMER_LOCATION, $location));
+}
+
+/** Return where this location leads because its post is taken down, or '' if it does not. */
+function redirect_target($location) {
+    return read_text(last_occupant($location), REDIRECT_TARGET);
+}
+
+/** Return the present URL of the public page that had this location, or ''. Several moves thus need one redirect. */
+function moved_to($location) {
+    $post_id = last_occupant($location);
+    if (!$post_id || get_post_status($post_id) !== 'publish') {
+        return '';
+    }
+    $url = get_permalink($post_id);
+    return location($url) === $location ? '' : $url;
 }
 
 function loops($source, $target) {
@@ -109,7 +134,10 @@ add_action('template_redirect', function () {
     $source = location(wp_unslash($_SERVER['REQUEST_URI'] ?? ''));
     $target = redirect_target($source);
     // Two simultaneous writes can form a loop that neither of them saw.
-    if ($target !== '' && wp_validate_redirect($target) && !loops($source, $target)) {
+    if ($target === '' || loops($source, $target)) {
+        $target = moved_to($source);
+    }
+    if ($target !== '' && wp_validate_redirect($target)) {
         wp_safe_redirect($target, 301, 'Remit');
         exit;
     }
@@ -118,5 +146,39 @@ add_action('template_redirect', function () {
 add_action('transition_post_status', function ($status, $previous, $post) {
     if ($status === 'publish') {
         write_redirect($post, '');
+        delete_metadata('post', 0, FORMER_LOCATION, wp_slash(location(get_permalink($post))), true);
     }
 }, 10, 3);
+
+// This runs before the row is written, so that a crash cannot lose a URL. Only a URL that is not found redirects.
+add_action('pre_post_update', function ($post_id, $row) {
+    $page = get_post($post_id);
+    if (!is_post_type_hierarchical($page->post_type) || !is_post_type_viewable($page->post_type)) {
+        return;
+    }
+    if ($row['post_name'] === $page->post_name && (int) $row['post_parent'] === $page->post_parent) {
+        return;
+    }
+    foreach (with_descendants($page) as $moved) {
+        if ($moved->post_status === 'publish') {
+            $location = wp_slash(location(get_permalink($moved)));
+            delete_post_meta($moved->ID, FORMER_LOCATION, $location);
+            add_post_meta($moved->ID, FORMER_LOCATION, $location);
+        }
+    }
+}, 10, 2);
+
+/** A public page can be below a draft, and in another language than its parent, so no filter may narrow this. */
+function with_descendants($page) {
+    global $wpdb;
+    $found = [];
+    $level = [$page->ID];
+    while ($level) {
+        $found = array_merge($found, $level);
+        $parents = implode(',', array_map('intval', $level));
+        $find = "SELECT ID FROM $wpdb->posts WHERE post_type = %s AND post_parent IN ($parents)";
+        $level = array_diff($wpdb->get_col($wpdb->prepare($find, $page->post_type)), $found);
+    }
+    _prime_post_caches($found, false, false);
+    return array_map('get_post', $found);
+}

@@ -25,6 +25,8 @@ VISIBILITY: Final = ("status", "protected", "slug")
 SETTINGS: Final = ("featured_media", "meta_description", "author", "parent", "comment_status", "date_gmt")
 CUSTOM: Final = (META, ACF, TERMS)
 """The prefixes of custom fields."""
+REDIRECTS_MOVES: Final = "redirects_moves"
+"""Not a field, but reported with them: the site redirects this page's former URLs, and those of the pages below it."""
 ALTERED: Final = "altered"
 """A key in a draft's receipt: a JSON list of the custom fields that a finished request stored with other values."""
 

@@ -16,6 +16,7 @@ from execution.sagas.publishing._edits import parts as part_edits
 from execution.sagas.publishing._gates.edit_checks import changed_finding, unrestorable_references
 from execution.sagas.publishing._gates.fields import FIELD_REFUSED
 from execution.sagas.publishing._gates.gates import VALIDATE
+from execution.sagas.publishing._site.former_address import former_url_entry
 from execution.sagas.publishing._site.target import FIND_EXISTING_POST, PUBLISH, site_of
 from execution.sagas.publishing._site.visibility import utc_text
 from execution.sagas.publishing._steps.wordpress import TRASH_STAGED
@@ -30,7 +31,7 @@ def for_version_4(part: Part[Ports]) -> Part[Ports]:
     if isinstance(part, ApprovalGate):
         return replace(part, subject=_either(part_edits.part_subject, part.subject))
     if isinstance(part, CheckGate) and part.name == FIND_POST:
-        check = _either(part_edits.check_part, _find_edited_post)
+        check = _either(part_edits.check_part, _find_post_and_address)
         return replace(part, check=check, ends=part.ends | {CHANGED_SINCE, FIELD_REFUSED})
     if isinstance(part, CheckGate) and part.name == VALIDATE:
         return replace(part, check=_either(part_edits.validate_part, part.check), ends=part.ends | {CHANGED_SINCE})
@@ -58,6 +59,20 @@ def _either(for_part: _Function[T], for_post: _Function[T]) -> _Function[T]:
 
 def _only_for_posts(when: Callable[[Mapping[str, Any]], bool]) -> Callable[[Mapping[str, Any]], bool]:
     return lambda params: when(params) and not part_edits.is_part_edit(params)
+
+
+async def _find_post_and_address(ports: Ports, context: StepContext) -> Receipt | tuple[CheckFinding, ...] | CannotTell:
+    found = await _find_edited_post(ports, context)
+    if found == () and context.params["post_id"]:
+        known = Receipt(resource_id=context.params["post_id"], data={"planned": True})
+    elif isinstance(found, Receipt) and found.data.get("status") != "gone":
+        known = found
+    else:
+        return found
+    former = await former_url_entry(ports, context, known.resource_id)
+    if isinstance(former, CannotTell):
+        return former
+    return replace(known, data={**known.data, **former}) if former else found
 
 
 async def _find_edited_post(ports: Ports, context: StepContext) -> Receipt | tuple[CheckFinding, ...] | CannotTell:

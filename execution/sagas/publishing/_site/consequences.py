@@ -8,10 +8,20 @@ from urllib.parse import unquote
 
 from execution.core.outcomes import CannotTell
 from execution.ports import WordPress
+from execution.ports._post_fields import REDIRECTS_MOVES
 from execution.sagas.publishing.params import PublishParams
 from execution.text._plurals import list_first
 
 CHILDREN_SHOWN_MAX: Final = 10
+_REDIRECTED: Final = (
+    "The address {} will redirect to the new one.",
+    "The pages below it will move too, and these addresses will redirect: {}.",
+)
+_NOT_REDIRECTED: Final = (
+    "The address {} will stop working, because WordPress does not redirect pages. "
+    "The current version of Remit's plugin does.",
+    "The pages below it will move too: {}.",
+)
 _UNPUBLISHED_ROLES: Final = {
     "front": "This is the site's front page. The home page will stop working until another page takes its place.",
     "posts": "This is the page that lists the site's posts. That list will stop working.",
@@ -42,11 +52,11 @@ async def consequences_of_write(
         return role
     if isinstance(children, CannotTell):
         return children
+    own, below = _REDIRECTED if post.get(REDIRECTS_MOVES) else _NOT_REDIRECTED
     if role != "front":
-        notes.append(f"The address {post['url']} will stop working, because WordPress does not redirect pages.")
+        notes.append(own.format(post["url"]))
     if children:
-        urls = list_first(sorted(child.url for child in children), CHILDREN_SHOWN_MAX)
-        notes.append(f"The pages below it will move too: {urls}.")
+        notes.append(below.format(list_first(sorted(child.url for child in children), CHILDREN_SHOWN_MAX)))
     return notes
 
 

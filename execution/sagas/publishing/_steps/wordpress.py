@@ -34,6 +34,7 @@ from execution.ports._site_extras import DELETED, DeletesDrafts
 from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._site.altered_fields import without_futile_repair
 from execution.sagas.publishing._site.deleted_posts import accept_missing_with_receipt, found_no_trace
+from execution.sagas.publishing._site.former_address import with_former_address
 from execution.sagas.publishing._site.replaced_post import with_replaced_post
 from execution.sagas.publishing._site.search.guard import with_search_guard
 from execution.sagas.publishing._site.search.stale_head import with_second_save, with_stale_head
@@ -349,7 +350,8 @@ async def _find_publication(ports: Ports, context: StepContext) -> LookupResult:
             return deleted or Foreign(code="post_restored")
     if isinstance(seen, Absent) and seen.receipt and _is_foreign_to_new_draft(context, seen.receipt):
         return Foreign(code="changed", receipt=seen.receipt)
-    return await with_public_page(ports, context, await with_stale_head(ports, context, seen))
+    seen = await with_public_page(ports, context, await with_stale_head(ports, context, seen))
+    return await with_former_address(ports, context, seen)
 
 
 def _is_foreign_to_new_draft(context: StepContext, post: Receipt) -> bool:
