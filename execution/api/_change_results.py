@@ -16,7 +16,6 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.all_changes import pack
 from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue, field_json
-from execution.core._calls.check_fields import ALL_CHANGES_FIELD, CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 from execution.core.events import canonical
 from execution.text._line_diff import fit_diff, mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible
@@ -41,15 +40,22 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
     from execution.api._lossy_writes import lost_text_fields_of  # only workers get here
 
     secrets = secrets_of(ctx.settings)
-    data = {DIFF_FIELD: _diff(changes, secrets), "digest": _digest(ctx.key, changes)}
-    is_whole = len(changes.all_changes) <= len(changes.changes) and "\n… " not in data[DIFF_FIELD]
-    if changes.all_changes and not is_whole and (packed := pack(changes.all_changes, _masker(secrets))):
-        data[ALL_CHANGES_FIELD] = packed
-    all_count = len(changes.all_changes) if ALL_CHANGES_FIELD in data else 0
-    data[CHANGES_FIELD] = stored_changes(replace(changes, all_count=all_count), secrets)
+    diff = _diff(changes, secrets)
+    is_whole = len(changes.all_changes) <= len(changes.changes) and "\n… " not in diff
+    packed = None
+    if changes.all_changes and not is_whole:
+        packed = pack(changes.all_changes, _masker(secrets)) or None
+    all_count = len(changes.all_changes) if packed else 0
+    data = replace(
+        lost_text_fields_of(changes, secrets),
+        diff=diff,
+        packed_changes=packed,
+        changes_json=stored_changes(replace(changes, all_count=all_count), secrets),
+        others={"digest": _digest(ctx.key, changes)},
+    )
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
-        data[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets))))
-    return own_result(ctx, {**data, **lost_text_fields_of(changes, secrets), **(fields or {})})
+        data = replace(data, outlook_json=canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets)))))
+    return own_result(ctx, {**data.stored(), **(fields or {})})
 
 
 def _digest(key: str, changes: ChangeList) -> str:

@@ -6,14 +6,14 @@ import hashlib
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
 from execution.api._watch import for_journal
 from execution.api.model import Context, Result
 from execution.api.redaction import contains_secret, mask_both, never_saved, secrets_of
-from execution.core._calls.check_fields import DIFF_FIELD as DIFF_FIELD
-from execution.core._calls.check_fields import FORMER_DIFF_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
 from execution.core._calls.refusals import NOT_UTF8
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
@@ -60,40 +60,47 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     signed = ctx.results.get(ctx.step)
     if signed is not None and signed.data.get("digest") == digest:
         # Earlier releases masked less, and the first of them gave no warning.
-        former = {DIFF_FIELD: _former_diff(never_saved(secrets), current, proposed, label), "digest": digest}
+        former = PreviewData(
+            diff=_former_diff(never_saved(secrets), current, proposed, label), others={"digest": digest}
+        )
         former_warning = _warning(never_saved(secrets), reading, is_saved=False)
-        if signed.data in (former, {**former, WARNING_FIELD: former_warning}):
+        if PreviewData.of(signed.data) in (former, replace(former, warning=former_warning)):
             return own_result(ctx, signed.data)
-    data = {**_shown_fields(ctx, current, proposed, label), "digest": digest}
-    data |= lost_text_fields(current, proposed, secrets)
-    if warning := _warning(secrets, reading, is_saved=False):
-        return own_result(ctx, {**({} if unreadable else data), WARNING_FIELD: warning})
-    return own_result(ctx, data)
+    warning = _warning(secrets, reading, is_saved=False) or None
+    if warning and unreadable:
+        return own_result(ctx, PreviewData(warning=warning).stored())
+    data = _shown_fields(ctx, current, proposed, label).updated(lost_text_fields(current, proposed, secrets))
+    return own_result(ctx, replace(data, warning=warning, others={"digest": digest}).stored())
 
 
-def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, label: str) -> dict[str, str]:
+def _signed_preview(ctx: Context[Any, Any]) -> PreviewData:
+    signed = ctx.results.get(ctx.step)
+    return PreviewData() if signed is None else PreviewData.of(signed.data)
+
+
+def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, label: str) -> PreviewData:
     """The whole result guards the write, so a command that an earlier release previewed must get it again."""
     secrets = secrets_of(ctx.settings)
-    former = _former_diff(secrets, current, proposed, label)
-    signed = ctx.results.get(ctx.step)
-    if signed is not None and signed.data.get(DIFF_FIELD) == former and FORMER_DIFF_FIELD not in signed.data:
-        return {DIFF_FIELD: former}
-    fields = {DIFF_FIELD: _diff(secrets, current, proposed, label)}
+    former = PreviewData(diff=_former_diff(secrets, current, proposed, label))
+    signed = _signed_preview(ctx)
+    if signed.diff == former.diff and signed.former_diff_digest is None:
+        return former
+    shown = PreviewData(diff=_diff(secrets, current, proposed, label))
     if proposed is None:
-        fields |= _deleted_copy(ctx, current)
-    if fields != {DIFF_FIELD: former}:
-        fields[FORMER_DIFF_FIELD] = Reading.of(former).digest
-    return fields
+        shown = shown.updated(PreviewData.of(_deleted_copy(ctx, current)))
+    if shown == former:
+        return shown
+    return replace(shown, former_diff_digest=Reading.of(former.diff).digest)
 
 
 def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     """Return only the diff, for two values that are known to be exact."""
     sides = (secrets_of(ctx.settings), current, proposed, "current (does not exist)")
     diff = cut_diff(_whole_diff(*sides), DIFF_CHARS_MAX)  # a waiting undo must get the diff that it has signed
-    signed = ctx.results[ctx.step].data.get(DIFF_FIELD, diff) if ctx.step in ctx.results else diff
-    if signed != diff and signed == _former_diff(*sides):  # an earlier release previewed this command
+    signed = _signed_preview(ctx).diff
+    if signed and signed != diff and signed == _former_diff(*sides):  # an earlier release previewed this command
         diff = signed
-    return own_result(ctx, {DIFF_FIELD: diff})
+    return own_result(ctx, PreviewData(diff=diff).stored())
 
 
 def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
@@ -103,7 +110,7 @@ def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
 
 def describe_write(
     ctx: Context[Any, Any], reading: Reading, sides: tuple[Any, Any] | None, *, is_saved: bool
-) -> dict[str, Any]:
+) -> PreviewData:
     """Return the diff of an exact reading, and the warning if the write may destroy something unseen or unsaved.
 
     sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
@@ -111,24 +118,21 @@ def describe_write(
     """
     from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
 
-    data: dict[str, Any] = {}
+    data = PreviewData()
     secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
         refuse_cut_text(*sides)
-        data[DIFF_FIELD] = _diff(secrets, *sides, "current (does not exist)")
-        data |= lost_text_fields(*sides, secrets)
+        data = replace(lost_text_fields(*sides, secrets), diff=_diff(secrets, *sides, "current (does not exist)"))
         if sides[1] is None:
-            data |= _deleted_copy(ctx, reading.value)
-    if warning := _warning(secrets, reading, is_saved=is_saved):
-        data[WARNING_FIELD] = warning
-    return data
+            data = data.updated(PreviewData.of(_deleted_copy(ctx, reading.value)))
+    return replace(data, warning=_warning(secrets, reading, is_saved=is_saved) or None)
 
 
-def describe_object(ctx: Context[Any, Any], value: object) -> dict[str, str]:
+def describe_object(ctx: Context[Any, Any], value: object) -> PreviewData:
     """Return a diff without changes, which shows the object as it is. It is for a write that cannot be predicted."""
     _, _, *lines = f"{_diff(secrets_of(ctx.settings), value, None, '')}\n\n".split("\n")
     unchanged = [f" {line[1:]}" if line.startswith("-") else line for line in lines[1:] if line]
-    return {DIFF_FIELD: "\n".join([UNPREDICTED_HEADER, "+++ proposed", *unchanged, _SEE_ARGUMENTS])}
+    return PreviewData(diff="\n".join([UNPREDICTED_HEADER, "+++ proposed", *unchanged, _SEE_ARGUMENTS]))
 
 
 def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: object, *, is_edit: bool = False) -> None:

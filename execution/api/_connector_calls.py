@@ -49,21 +49,7 @@ from execution.catalog import Place, UndoOutlook
 from execution.core._calls.attachments import SEALED, seal_receipt
 from execution.core._calls.batches import BATCHES_IN_PLAN, BATCHES_IN_PLAN_MESSAGE, progress_in, with_progress
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import (
-    APPROVED_FIELD,
-    BATCHES_FIELD,
-    DIFFERENCE_FIELD,
-    FACTS_FIELD,
-    FORMER_STATE_FIELD,
-    MEMO_FIELD,
-    OUTLOOK_FIELD,
-    STARTUP_FIELD,
-    STATE_FIELD,
-    STATE_PARTS_FIELD,
-    TIMEOUT_FIELD,
-    UNSEEN_FIELD,
-    WARNING_FIELD,
-)
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
@@ -72,7 +58,7 @@ from execution.core._decisions.outage import is_outage
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._plans.projection import Projection, active_projection
 from execution.core._plans.readiness import WAIT_MAX_S
-from execution.core._plans.same_finding import is_final, same_finding
+from execution.core._plans.same_finding import same_finding
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
@@ -152,12 +138,14 @@ def approved_state(check: Result | None) -> Any:
     """Return the state of the preview that a check has recorded."""
     if check is None:
         return None
-    return json.loads(check.data[APPROVED_FIELD])
+    state_json = PreviewData.of(check.data).state_json
+    assert state_json is not None, "every preview of a connector has a state"
+    return json.loads(state_json)
 
 
 def changes_nothing(data: Mapping[str, Any]) -> bool:
     """Whether a check's result shows no change at all."""
-    return bool(data.get(OUTLOOK_FIELD) == _NO_EFFECT)
+    return PreviewData.of(data).outlook_json == _NO_EFFECT
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -228,7 +216,7 @@ class ConnectorBinding(BoundIntent):
             # An earlier attempt or batch may have changed the objects. Saving them again would lose the old values.
             saved = await _load_saved_value(ports, context.root_id)
         preview = self.results(context).get(self._preview_check.name)
-        is_undoable = preview is None or not is_final(preview.data)
+        is_undoable = preview is None or not PreviewData.of(preview.data).is_final
         memo = None if preview is None else memo_of(preview.data)
         return replace(
             call, approved=approved_state(preview), saved=saved, is_undoable=is_undoable, progress=progress, memo=memo
@@ -306,38 +294,38 @@ class ConnectorBinding(BoundIntent):
     def _preview_result(self, call: Call[Any, Any], preview: Preview) -> Result:
         """Convert a preview to the result that the journal stores and the approver sees."""
         secrets = secrets_of(call.settings)
-        fields: dict[str, Any] = {
-            STATE_FIELD: Reading.of(preview.state).digest,
+        data = PreviewData(
+            state_digest=Reading.of(preview.state).digest,
             # The write needs the exact state, so it is not masked. `_preview_problem` has refused one with a secret.
-            APPROVED_FIELD: canonical(preview.state),
-            FACTS_FIELD: mask_secrets(canonical(dict(preview.facts)), secrets),
-        }
+            state_json=canonical(preview.state),
+            facts_json=mask_secrets(canonical(dict(preview.facts)), secrets),
+        )
         if preview.former_state not in (None, preview.state):
-            fields[FORMER_STATE_FIELD] = canonical(preview.former_state)
+            data = replace(data, former_state_json=canonical(preview.former_state))
         if preview.state_parts:
-            fields[STATE_PARTS_FIELD] = canonical(dict(preview.state_parts))
+            data = replace(data, state_parts_json=canonical(dict(preview.state_parts)))
         if preview.memo:
-            fields[MEMO_FIELD] = pack_memo(preview.memo, secrets)
+            data = replace(data, packed_memo=pack_memo(preview.memo, secrets))
         if preview.difference:
-            fields[DIFFERENCE_FIELD] = mask_secrets(preview.difference, secrets)
+            data = replace(data, difference=mask_secrets(preview.difference, secrets))
         if warning := self._warning(call, preview):
-            fields[WARNING_FIELD] = mask_secrets(warning, secrets)
+            data = replace(data, warning=mask_secrets(warning, secrets))
         if preview.in_batches:
-            fields[BATCHES_FIELD] = True
+            data = replace(data, is_in_batches=True)
         if preview.is_provisional:
-            fields[UNSEEN_FIELD] = True
+            data = replace(data, is_unseen=True)
         if preview.startup is not None and self.operation.readiness is not None:
-            fields[STARTUP_FIELD] = mask_secrets(preview.startup.to_json(), secrets)
+            data = replace(data, startup_json=mask_secrets(preview.startup.to_json(), secrets))
         if preview.timeout_s > self.operation.timeout_s:
-            fields[TIMEOUT_FIELD] = math.ceil(preview.timeout_s)
+            data = replace(data, timeout_s=math.ceil(preview.timeout_s))
         changes = preview.changes
         if not changes.changes and changes.is_complete and not preview.is_provisional:
-            fields[OUTLOOK_FIELD] = _NO_EFFECT
+            data = replace(data, outlook_json=_NO_EFFECT)
         elif self._has_undo and not any(change.irreversible for change in changes.changes):
             note = f"{LIMITED} {mask_secrets(preview.undo_limits, secrets)}" if preview.undo_limits else ""
-            fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable", note=note)))
+            data = replace(data, outlook_json=canonical(asdict(UndoOutlook(kind="undoable", note=note))))
         changes = replace(changes, target=self.connector.target(call.settings))
-        return show_changes(call, changes, fields=fields)
+        return show_changes(call, changes, fields=data.stored())
 
     def _warning(self, call: Call[Any, Any], preview: Preview) -> str:
         if self.operation is not self.write:
@@ -361,7 +349,8 @@ class ConnectorBinding(BoundIntent):
         if timeout_s <= self._timeout_s(context):
             return context
         approved_preview = context.receipts[self._preview_gate]
-        updated_preview = replace(approved_preview, data={**approved_preview.data, TIMEOUT_FIELD: timeout_s})
+        data = replace(PreviewData.of(approved_preview.data), timeout_s=timeout_s)
+        updated_preview = replace(approved_preview, data=data.stored())
         return replace(context, receipts={**context.receipts, self._preview_gate: updated_preview})
 
     async def _prepare_completion(
@@ -379,7 +368,7 @@ class ConnectorBinding(BoundIntent):
         """Return the result of the latest preview. Raises Unprepared unless it has the approved state."""
         check = self._preview_check
         approved = context.receipts.get(self._preview_gate)
-        if approved is not None and BATCHES_FIELD in approved.data:
+        if approved is not None and PreviewData.of(approved.data).is_in_batches:
             # Batches change what a preview would find. Each one enforces the approved limits instead.
             return approved
         latest = await self._run_check(check, ports, context, for_page=False)
@@ -389,7 +378,7 @@ class ConnectorBinding(BoundIntent):
             finding = latest[0]
             raise Unprepared(FailureClass.BUSINESS, check.name, message=finding.message, system_code=finding.code)
         if not same_finding(context.receipts[self._preview_gate], latest):
-            difference = str(latest.data.get(DIFFERENCE_FIELD, ""))
+            difference = PreviewData.of(latest.data).difference or ""
             raise Unprepared(FailureClass.BUSINESS, check.name, message=difference)
         return latest
 
@@ -563,7 +552,7 @@ def _failed_preview(error: Unprepared, context: StepContext) -> _Finding:
 
 
 def _measured_timeout_s(preview: Receipt) -> int:
-    return int(preview.data.get(TIMEOUT_FIELD) or 0)
+    return PreviewData.of(preview.data).timeout_s or 0
 
 
 def _as_resend(context: StepContext) -> StepContext:

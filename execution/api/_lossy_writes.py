@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of, with_secret_patterns
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CUT_OFF_FIELD, LOST_TEXT_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import CREDENTIAL_MASK, CUT_TEXT, MASK_WRITTEN_BACK, REFUSALS, describe_placeholder
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
@@ -58,12 +58,12 @@ def unchecked_mask_warning(changes: ChangeList, arguments: Any) -> str:
     return describe_placeholder(arguments) if is_unseen else ""
 
 
-def lost_text_fields(before: Any, after: Any, secrets: Collection[str]) -> dict[str, Any]:
+def lost_text_fields(before: Any, after: Any, secrets: Collection[str]) -> PreviewData:
     """Return the fields of a check's result for one value. A deletion has none, because its page says so already."""
     return _fields([] if after is None else [("", before, after)], secrets)
 
 
-def lost_text_fields_of(changes: ChangeList, secrets: Collection[str]) -> dict[str, Any]:
+def lost_text_fields_of(changes: ChangeList, secrets: Collection[str]) -> PreviewData:
     """Like `lost_text_fields` for a list of changes, including those that its diff only counts."""
     listed = changes.all_changes or changes.changes
     edits = (
@@ -76,18 +76,16 @@ def _whole_values(change: Change) -> tuple[Any, Any]:
     return change.whole or (change.before, change.after)
 
 
-def _fields(edits: Iterable[tuple[str, Any, Any]], secrets: Collection[str]) -> dict[str, Any]:
+def _fields(edits: Iterable[tuple[str, Any, Any]], secrets: Collection[str]) -> PreviewData:
     losses = list(_losses(edits))
     if not losses:
-        return {}
+        return PreviewData()
     losses.sort(key=lambda each: not each[2])
     phrases = [[_shown(place, secrets), loss] for place, loss, _ in losses[:_NAMED_MAX]]
     if rest := len(losses) - len(phrases):
         phrases.append(["", f"also removes much of {rest:,} more {'text' if rest == 1 else 'texts'}"])
-    fields: dict[str, Any] = {LOST_TEXT_FIELD: canonical(phrases)}
-    if any(is_cut_off for _, _, is_cut_off in losses):
-        fields[CUT_OFF_FIELD] = True
-    return fields
+    has_cut_text = any(is_cut_off for _, _, is_cut_off in losses)
+    return PreviewData(lost_text_json=canonical(phrases), is_cut_off=has_cut_text or None)
 
 
 def _losses(edits: Iterable[tuple[str, Any, Any]]) -> Iterator[tuple[str, str, bool]]:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.api._compare import DIFF_FIELD
 from execution.api._write_checks import run_write_check
 from execution.core._calls.attachments import full_receipt, opened_receipt
 from execution.core._calls.batches import runs_in_batches
-from execution.core._calls.check_fields import ADVISORY_FIELD, STATE_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._decisions.apply import throttle_name
 from execution.core._plans.groups import is_group, progress_of
@@ -64,7 +63,8 @@ async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:
 def _made_a_diff(saga: SagaState, row: Command) -> bool:
     is_check = row.kind is CommandKind.GATE and bool(row.receipt)
     data = full_receipt(saga, parse_receipt(row.receipt or "")).data if is_check else {}
-    return DIFF_FIELD in data or STATE_FIELD in data
+    preview = PreviewData.of(data)
+    return preview.diff is not None or preview.state_digest is not None
 
 
 async def _has_changed(env: WorkerContext, saga: SagaState, row: Command) -> bool | None:
@@ -89,6 +89,7 @@ async def _has_changed(env: WorkerContext, saga: SagaState, row: Command) -> boo
 
 def _is_unchanged(signed: Receipt, found: Receipt) -> bool:
     """A diff that is only shown is out of date too, although the call still runs."""
-    if signed.data.get(ADVISORY_FIELD):
-        return signed.data.get(DIFF_FIELD) == found.data.get(DIFF_FIELD)
+    shown = PreviewData.of(signed.data)
+    if shown.is_advisory:
+        return shown.diff == PreviewData.of(found.data).diff
     return same_finding(signed, found)

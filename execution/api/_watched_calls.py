@@ -20,7 +20,7 @@ from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.core._calls.attachments import opened_receipt
-from execution.core._calls.check_fields import STEADY_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import READ_BACK, UNCHANGED, without_read_back
 from execution.core._calls.readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
 from execution.core._calls.tools import TOOL_ERROR
@@ -123,9 +123,9 @@ class WatchedBinding(BoundIntent):
     async def _has_changed_by_itself(self, ports: Ports, context: StepContext) -> bool:
         """Whether only counters or times differ from the approval. A reading may lack the values, so the check runs."""
         check = next(each for each in self.intent.checks if each.name == self.watch.guard)
-        signed = context.receipts[self.gate_name(check.name)].data.get(STEADY_FIELD)
+        signed = PreviewData.of(context.receipts[self.gate_name(check.name)].data).steady_digest
         found = await self._run_check(check, ports, context) if signed else None
-        return isinstance(found, Receipt) and found.data.get(STEADY_FIELD) == signed
+        return isinstance(found, Receipt) and PreviewData.of(found.data).steady_digest == signed
 
     async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:
         if receipt.resource_id == TOOL_ERROR:

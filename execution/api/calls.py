@@ -30,7 +30,7 @@ from execution.catalog import Place
 from execution.core import command
 from execution.core._calls.attachments import SALT, SEALED, seal_receipt
 from execution.core._calls.batches import reported_progress
-from execution.core._calls.check_fields import CONTEXT_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
 from execution.core._calls.undo import KEY_UNAVAILABLE
@@ -453,7 +453,7 @@ def require_values(context: command.StepContext) -> None:
 
 def _shows_switch(finding: tuple[CheckFinding, ...] | Receipt) -> bool:
     if isinstance(finding, Receipt):
-        return CONTEXT_FIELD in finding.data
+        return PreviewData.of(finding.data).context_switch_id is not None
     return any(each.code == CONTEXT_SWITCHED for each in finding)
 
 

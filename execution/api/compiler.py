@@ -23,7 +23,7 @@ from execution.catalog import IntentTool, Place, StatusWording
 from execution.core import definition as saga
 from execution.core import nested
 from execution.core._calls.attachments import SEALED
-from execution.core._calls.check_fields import BATCHES_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.readings import STATE_UNCLEAR
 from execution.core._calls.refusals import REFUSALS
@@ -236,7 +236,7 @@ async def _approval_subject(
     require_values(context)
     checks = {check.name for check in binding.intent.checks}
     facts = {name: _result_json(result) for name, result in binding.results(context).items() if name in checks}
-    is_in_batches = any(BATCHES_FIELD in result["data"] for result in facts.values())
+    is_in_batches = any(PreviewData.of(result["data"]).is_in_batches for result in facts.values())
     return {
         **_subject_from_plan(context.params),
         "facts": facts,

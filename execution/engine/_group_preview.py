@@ -15,7 +15,7 @@ from _remit.progress import report_progress
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import SALT, unsealed_plan
-from execution.core._calls.check_fields import DIFF_FIELD, PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.refusals import REFUSALS
 from execution.core._decisions.outage import is_outage
@@ -36,7 +36,6 @@ if TYPE_CHECKING:  # commands that only read a status import this module
     from execution.engine.leased_saga import LeasedSaga, WorkerContext
 
 DAMAGED: Final = "plan_damaged"
-DIFF: Final = DIFF_FIELD
 CHANGED: Final = "changed_since_preview"
 OTHER_DIFF: Final = "other_diff"
 NOTHING_READ: Final = Receipt(resource_id="")

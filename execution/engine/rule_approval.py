@@ -22,7 +22,7 @@ from typing import Final
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
-from execution.core._calls.check_fields import CUT_OFF_FIELD, GUARD_FIELD, NAME_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import WriteOrder
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
@@ -285,9 +285,10 @@ def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
     """Return a reason if the preview carries a warning, which the rule's signer cannot have seen."""
     subject = full_subject(saga, request) or {}
     facts = subject.get("facts", {})
-    if any(WARNING_FIELD in result["data"] for result in facts.values()):
+    previews = [PreviewData.of(result["data"]) for result in facts.values()]
+    if any(each.warning is not None for each in previews):
         return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
-    if any(CUT_OFF_FIELD in result["data"] for result in facts.values()):
+    if any(each.is_cut_off for each in previews):
         return "Approval rules do not apply to a write that ends a text where a read cuts it."
     if unchecked_placeholder(
         saga.root.command_type, subject.get("arguments"), (each["data"] for each in facts.values())
@@ -360,8 +361,8 @@ def _other_object_needs_person(conn: Connection, saga: SagaState, request: Appro
 def _paired_objects(saga: SagaState, approval: Approval) -> list[tuple[str, str]]:
     """Return the digests of the lasting IDs and the name of the object that a pair has shown, if any."""
     subject = full_subject(saga, approval) or {}
-    results = [result["data"] for result in subject.get("facts", {}).values()]
-    return [(data[GUARD_FIELD]["identity"], data.get(NAME_FIELD, "")) for data in results if GUARD_FIELD in data]
+    previews = [PreviewData.of(result["data"]) for result in subject.get("facts", {}).values()]
+    return [(each.guard_terms["identity"], each.name_digest or "") for each in previews if each.guard_terms is not None]
 
 
 def _correction_needs_person(conn: Connection, root: Command) -> str | None:

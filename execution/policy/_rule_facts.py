@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, CUT_OFF_FIELD, FACTS_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,7 +65,7 @@ def preview_facts(subject: Mapping[str, Any]) -> Mapping[str, Any] | None:
     if preview is None:
         return None
     try:
-        facts: Mapping[str, Any] = json.loads(preview[FACTS_FIELD])
+        facts: Mapping[str, Any] = json.loads(preview.facts_json or "")
     except ValueError:  # masking a secret can break the JSON
         return None
     return facts
@@ -76,13 +76,13 @@ def preview_needs_person(subject: Mapping[str, Any]) -> str | None:
     preview = _preview(subject)
     if preview is None:
         return None
-    if WARNING_FIELD in preview:
+    if preview.warning is not None:
         return "the preview has a warning"
-    if CUT_OFF_FIELD in preview:
+    if preview.is_cut_off:
         return "it ends a text where a read cuts it"
-    if UNSEEN_FIELD in preview:
+    if preview.is_unseen:
         return "the preview is provisional"
-    if any(change.irreversible for change in ChangeList.from_json(preview[CHANGES_FIELD]).changes):
+    if any(change.irreversible for change in ChangeList.from_json(preview.changes_json or "").changes):
         return "the change cannot be undone"
     return None
 
@@ -100,6 +100,6 @@ def fact_mismatch(limits: Sequence[FactLimit], subject: Mapping[str, Any]) -> st
     return None
 
 
-def _preview(subject: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    results = (result["data"] for result in subject.get("facts", {}).values())
-    return next((data for data in results if FACTS_FIELD in data), None)
+def _preview(subject: Mapping[str, Any]) -> PreviewData | None:
+    previews = (PreviewData.of(result["data"]) for result in subject.get("facts", {}).values())
+    return next((each for each in previews if each.facts_json is not None), None)

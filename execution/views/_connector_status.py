@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from execution.catalog import Catalog, UndoOutlook
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import OUTLOOK_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of
@@ -78,7 +78,7 @@ def _sum(saga: SagaState) -> str:
 
 def _undo_sentence(results: Sequence[Mapping[str, Any]], listed: ChangeList) -> str:
     """Word the outlook that the approver signs."""
-    stored = next((data[OUTLOOK_FIELD] for data in results if OUTLOOK_FIELD in data), None)
+    stored = next(filter(None, (PreviewData.of(data).outlook_json for data in results)), None)
     if stored is None or any(each.irreversible for each in listed.changes):
         return "It cannot be undone."
     outlook = UndoOutlook(**json.loads(stored))

@@ -13,7 +13,7 @@ from typing import Any
 
 from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
-from execution.core._calls.check_fields import DELETED_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.tools import wrapped_tool_name
@@ -33,7 +33,7 @@ from execution.core._plans.readiness import startup_in
 from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
-from execution.engine._group_preview import DIFF, Preview
+from execution.engine._group_preview import Preview
 from execution.proposal import CallView, GroupView
 from execution.store._commands import registry
 from execution.store._commands.groups import load_documents
@@ -41,7 +41,7 @@ from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views._change_lists import is_undo, signed_changes
 from execution.views._readiness import wait_notes
-from execution.views.titles import TITLE_FIELD, shorten_title, undeclared_warning
+from execution.views.titles import shorten_title, undeclared_warning
 
 
 class CallState(StrEnum):
@@ -148,19 +148,20 @@ def _with_call(call: CallView, stored: StoredCall) -> CallView:
 
 def _with_preview(call: CallView, preview: Preview) -> CallView:
     receipts = preview.receipts
-    diffs = [preview.diff, *(str(each.data[DIFF]) for each in receipts.values() if DIFF in each.data)]
+    checked = {gate: PreviewData.of(each.data) for gate, each in receipts.items()}
+    diffs = [preview.diff, *(str(each.diff or "") for each in checked.values())]
     facts = {
         gate.lower(): {"id": each.resource_id, "url": each.reference, "version": each.version, **each.data}
         for gate, each in receipts.items()
-        if DIFF not in each.data and not has_only_own_fields(each.data)
+        if checked[gate].diff is None and not has_only_own_fields(each.data)
     }
-    losses = [str(each.data[WARNING_FIELD]) for each in receipts.values() if WARNING_FIELD in each.data]
+    losses = [str(each.warning or "") for each in checked.values()]
     if not call.undoes:
         losses.append(unchecked_placeholder(call.intent, call.arguments, (each.data for each in receipts.values())))
     losses += [str(each.data["warning"]) for each in receipts.values() if call.undoes and "warning" in each.data]
     return replace(
         call,
-        title=next((str(each.data[TITLE_FIELD]) for each in receipts.values() if TITLE_FIELD in each.data), call.title),
+        title=next((str(each.title) for each in checked.values() if each.title is not None), call.title),
         arguments=preview.fields or call.arguments,
         diff="\n".join(filter(None, diffs)),
         warnings=tuple(filter(None, (*losses, undeclared_warning(preview.undeclared), *preview.warnings))),
@@ -169,8 +170,8 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
             for gate, each in facts.items()
         },
         undo_note=preview.undo_note,
-        has_deleted_copy=any(DELETED_FIELD in each.data for each in receipts.values()),
-        may_ask_again=any(UNSEEN_FIELD in each.data for each in receipts.values()),
+        has_deleted_copy=any(each.packed_deleted_copy is not None for each in checked.values()),
+        may_ask_again=any(each.is_unseen for each in checked.values()),
         changes=signed_changes(
             (each.data for each in receipts.values()), preview.diff, sets_fields=bool(preview.fields)
         ),

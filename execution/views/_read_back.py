@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
-from execution.core._calls.check_fields import CUT_OFF_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.existing import steps_found_existing, was_already_there
 from execution.core._calls.read_back import (
     ALSO_LOST,
@@ -38,9 +38,9 @@ def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     if view.done:
         return replace(view, next_action="fix_input") if view.error_code in REFUSALS else view
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
-    results = [full_receipt(saga, parse_receipt(receipt)).data for receipt in checks]
-    warnings = [data.get(WARNING_FIELD) for data in results]
-    if any(CUT_OFF_FIELD in data for data in results):
+    previews = [PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data) for receipt in checks]
+    warnings = [each.warning for each in previews]
+    if any(each.is_cut_off for each in previews):
         warnings.append(_CUT_OFF)
     return replace(view, warnings=(*map(str, filter(None, warnings)), *view.warnings))
 

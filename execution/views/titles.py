@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from execution.core._calls.attachments import full_params, full_receipt
 from execution.core._calls.check_fields import TITLE_FIELD as TITLE_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
@@ -46,7 +47,7 @@ def undone_noun(plan: Mapping[str, Any]) -> str:
 
 def _title_from_check(saga: SagaState) -> object:
     receipts = (row.receipt for row in saga.members if row.receipt and row.kind is CommandKind.GATE)
-    titles = (full_receipt(saga, parse_receipt(receipt)).data.get(TITLE_FIELD) for receipt in receipts)
+    titles = (PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data).title for receipt in receipts)
     return next(filter(None, titles), None)
 
 

@@ -7,14 +7,13 @@ from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.batches import recorded_progress
-from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
 from execution.core._person import responsible_person
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
-from execution.core._plans.projection import ADVISORY_FIELD
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
@@ -111,7 +110,8 @@ def _proposer_without_access(config: Config, root: Command, now_ms: int) -> list
 def _reads_its_objects(saga: SagaState) -> bool:
     """Such a call names what it acts on, so it does not depend on what the server keeps in memory."""
     receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
-    return any(receipt.data.keys() & {CHANGES_FIELD, DIFF_FIELD, STATE_FIELD} for receipt in receipts)
+    previews = (PreviewData.of(receipt.data) for receipt in receipts)
+    return any((each.changes_json, each.diff, each.state_digest) != (None, None, None) for each in previews)
 
 
 def _open_reviews(saga: SagaState) -> list[str]:
@@ -148,7 +148,7 @@ def _runs_anyway(saga: SagaState, change: dict[str, Any]) -> bool:
     if "call" in change:
         return bool(change["runs_anyway"])
     receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
-    return any(receipt.data.get(ADVISORY_FIELD) for receipt in receipts)
+    return any(PreviewData.of(receipt.data).is_advisory for receipt in receipts)
 
 
 def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:

@@ -8,9 +8,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.api._compare import DIFF_FIELD
 from execution.core._calls.attachments import AGENT_REASON
-from execution.core._calls.check_fields import CONTEXT_FIELD, LOST_TEXT_FIELD, OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -523,14 +522,16 @@ class CustomApprovalScreen(RequestScreen):
         """Return the diffs that checks made. They are signed, so they are never shortened here."""
         return [line for diff in self.signed_diffs() for line in diff.split("\n")]
 
+    def _previews(self) -> list[PreviewData]:
+        return [PreviewData.of(result["data"]) for result in self.subject["facts"].values()]
+
     def signed_diffs(self) -> list[str]:
         """Return each check's unified diff."""
-        diffs = (result["data"].get(DIFF_FIELD) for result in self.subject["facts"].values())
-        return [str(diff) for diff in diffs if diff]
+        return [str(each.diff) for each in self._previews() if each.diff]
 
     def possible_losses(self) -> list[str]:
         """Return the checks' warnings about what the write may destroy unseen."""
-        warnings = (result["data"].get(WARNING_FIELD) for result in self.subject["facts"].values())
+        warnings = (each.warning for each in self._previews())
         results = (result["data"] for result in self.subject["facts"].values())
         unchecked = unchecked_placeholder(self.saga.root.command_type, self.subject.get("arguments"), results)
         return [str(warning) for warning in (*warnings, unchecked) if warning]
@@ -548,8 +549,8 @@ class CustomApprovalScreen(RequestScreen):
 
     def missing_diff_note(self) -> str:
         """See `missing_diff_note`."""
-        results = [result["data"] for result in self.subject["facts"].values()]
-        is_described = any(has_only_own_fields(data) and CONTEXT_FIELD not in data for data in results)
+        own = [each for each in self._previews() if has_only_own_fields(each.stored())]
+        is_described = any(each.context_switch_id is None for each in own)
         is_harmless = all(step.get("harmless") for step in self.subject["steps"])
         if self.signed_diffs() or is_described or is_harmless or undoes(self.saga.root):
             return ""
@@ -562,7 +563,7 @@ class CustomApprovalScreen(RequestScreen):
 
     def removes_much_text(self) -> bool:
         """Whether a check has found that much of a text is removed."""
-        return any(LOST_TEXT_FIELD in result["data"] for result in self.subject["facts"].values())
+        return any(each.lost_text_json is not None for each in self._previews())
 
     def blocks(self) -> list[ArgumentBlock]:
         """Return `sections` laid out for a screen that shows only this request."""
@@ -575,7 +576,7 @@ class CustomApprovalScreen(RequestScreen):
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
-            if DIFF_FIELD in result["data"] or has_only_own_fields(result["data"]):
+            if PreviewData.of(result["data"]).diff is not None or has_only_own_fields(result["data"]):
                 continue
             result = {**result, "data": {name: each for name, each in result["data"].items() if name[:6] != "remit_"}}
             # A declared check repeats these fields in `data`, and without an ID it uses its own name.
@@ -627,12 +628,12 @@ def missing_diff_note(arguments: Mapping[str, Any]) -> str:
 
 
 def _is_undoable(data: Mapping[str, Any]) -> bool:
-    return bool(json.loads(data.get(OUTLOOK_FIELD, "{}")).get("kind") == Reversibility.UNDOABLE)
+    return PreviewData.of(data).outlook.get("kind") == Reversibility.UNDOABLE
 
 
 def _undo_on_request(results: Mapping[str, Any]) -> str:
     """Return the note of a call that counts as final, if its earlier values can still be put back."""
-    notes = (str(json.loads(each["data"].get(OUTLOOK_FIELD, "{}")).get("note", "")) for each in results.values())
+    notes = (PreviewData.of(each["data"]).outlook.get("note", "") for each in results.values())
     return next(filter(is_on_request, notes), "")
 
 

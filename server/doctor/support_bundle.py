@@ -25,6 +25,7 @@ from execution.core._calls.check_fields import (
     APPROVED_FIELD,
     CHANGES_FIELD,
     DELETED_FIELD,
+    DIFF_FIELD,
     DIFFERENCE_FIELD,
     FACTS_FIELD,
     FORMER_DIFF_FIELD,
@@ -35,18 +36,17 @@ from execution.core._calls.check_fields import (
     MEMO_FIELD,
     PARTS_FIELD,
     STARTUP_FIELD,
+    TITLE_FIELD,
     WARNING_FIELD,
 )
 from execution.core._calls.read_back import LOST_VALUES, NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
-from execution.engine._group_preview import DIFF
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._access.authority import Grant, Restriction
 from execution.store._maintenance.diagnostics import SQLITE_VERSION
 from execution.store.connection import Connection
-from execution.views.titles import TITLE_FIELD
 from server.agent_api.results import format_time, full_status
 from server.configuration._urls import hide_url_passwords
 from server.configuration.loader import Config, ConfigError, ConfigSecret
@@ -69,7 +69,7 @@ _CONTENT_FIELDS: Final = (
     DIFFERENCE_FIELD,
     STARTUP_FIELD,
     FACTS_FIELD,
-    DIFF,
+    DIFF_FIELD,
     TITLE_FIELD,
     CHANGES_FIELD,
     WARNING_FIELD,

@@ -94,6 +94,8 @@ class PreviewData:
     packed_deleted_copy: str | None = _stored_as(DELETED_FIELD)
     outlook_json: str | None = _stored_as(OUTLOOK_FIELD)
     difference: str | None = _stored_as(DIFFERENCE_FIELD)
+    lost_text_json: str | None = _stored_as(LOST_TEXT_FIELD)
+    is_cut_off: bool | None = _stored_as(CUT_OFF_FIELD)
 
     # What the write must find again
     state_digest: str | None = _stored_as(STATE_FIELD)
@@ -156,6 +158,10 @@ class PreviewData:
     def is_final(self) -> bool:
         """Whether the check found that the call cannot be undone."""
         return self.outlook.get("kind") == "final"
+
+    def updated(self, other: PreviewData) -> PreviewData:
+        """Return a copy with the fields that `other` has."""
+        return PreviewData.of(self.stored() | other.stored())
 
     def with_warning(self, warning: str) -> PreviewData:
         """Return a copy with the warning after those that it has."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from execution.core._calls.check_fields import DIFF_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.tools import wrapped_tool_name
 
 MASK: Final = "[redacted]"
@@ -71,6 +71,6 @@ def unchecked_placeholder(command_type: str, arguments: Any, results: Iterable[M
 
     The call of a wrapped tool was refused instead, unless an operator has allowed masks.
     """
-    if wrapped_tool_name(command_type) or any(DIFF_FIELD in data for data in results):
+    if wrapped_tool_name(command_type) or any(PreviewData.of(data).diff is not None for data in results):
         return ""
     return describe_placeholder(arguments)

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, LOST_TEXT_FIELD
+from execution.core._calls.check_fields import PreviewData
 from execution.text._lost_text import describe_lost_lines
 
 UNKNOWN: Final = ChangeList((Change(kind="call", name="", action=ChangeAction.UNKNOWN),), is_complete=False)
@@ -24,11 +24,11 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
     diff: of an intent that describes its calls itself. sets_fields: it describes new values of an object's fields.
     """
     lists = [_list_of_diff(diff)] if diff else []
-    for data in results:
-        if CHANGES_FIELD in data:
-            lists.append(_with_lost_text(_parse_list(str(data[CHANGES_FIELD])), data))
-        elif DIFF_FIELD in data:
-            lists.append(_with_lost_text(_list_of_diff(str(data[DIFF_FIELD])), data))
+    for preview in map(PreviewData.of, results):
+        if preview.changes_json is not None:
+            lists.append(_with_lost_text(_parse_list(str(preview.changes_json)), preview))
+        elif preview.diff is not None:
+            lists.append(_with_lost_text(_list_of_diff(str(preview.diff)), preview))
     if not lists and sets_fields:
         return ChangeList((Change(kind=PLAIN_KIND, name="", action=ChangeAction.CHANGE),))
     if not lists:
@@ -45,12 +45,12 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
     )
 
 
-def _with_lost_text(listed: ChangeList, data: Mapping[str, Any]) -> ChangeList:
+def _with_lost_text(listed: ChangeList, preview: PreviewData) -> ChangeList:
     """Add the losses that no caution names yet to the first change, because every screen shows cautions first."""
-    if LOST_TEXT_FIELD not in data or not listed.changes:
+    if preview.lost_text_json is None or not listed.changes:
         return listed
     try:
-        losses = json.loads(data[LOST_TEXT_FIELD])
+        losses = json.loads(preview.lost_text_json)
     except ValueError:  # a mask has cut through the JSON
         losses = [["", "removes much of a text"]]
     named = " ".join(change.caution for change in listed.changes)

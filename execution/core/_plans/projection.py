@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final, Literal
 
-from execution.core._calls.check_fields import ADVISORY_FIELD as ADVISORY_FIELD
-from execution.core._calls.check_fields import STATE_FIELD as STATE_FIELD
 from execution.core._calls.readings import Reading
 from execution.core._plans.planned_objects import PlannedObjects
 

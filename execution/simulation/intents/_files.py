@@ -13,9 +13,10 @@ from pydantic import BaseModel
 from execution.api._watch import AnyContext, InversePlan, UndoContext, WatchedIntent
 from execution.api.calls import _ActionCall, _sdk_call_bounds
 from execution.api.model import Check, Compensation, Rejected, Result, Step
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import DIFFERS, READ_BACK
 from execution.core._calls.readings import CURRENT, Reading, Readings
-from execution.core._plans.projection import STATE_FIELD, active_projection
+from execution.core._plans.projection import active_projection
 from execution.core.request import Prepared
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 
@@ -81,7 +82,7 @@ class FileWorld(IntentWorld):
         if (projection := active_projection()) is not None:
             found = projection.expected((_NAME, ctx.place), name) or found
             projection.expect((_NAME, ctx.place), name, Reading.of(ctx.args.text, name))
-        return Result(ctx.step, data={STATE_FIELD: found.digest, "remit_diff": f"+{ctx.args.text}"})
+        return Result(ctx.step, data=PreviewData(state_digest=found.digest, diff=f"+{ctx.args.text}").stored())
 
     async def read(self, ctx: AnyContext) -> Readings:
         return {CURRENT: Reading.of(self.files[ctx.args.name], ctx.args.name)}

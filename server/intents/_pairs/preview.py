@@ -208,9 +208,9 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
 def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> PreviewData:
     before = state.for_diff(earlier.before)
     if state.is_part:
-        return PreviewData.of(describe_object(ctx, before))
+        return describe_object(ctx, before)
     item = replace(reading, value=reading.value and reading.value["item"])
-    return PreviewData.of(describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True))
+    return describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True)
 
 
 def _as_json(changes: ChangeList, ctx: DeclaredContext) -> str:

@@ -122,7 +122,7 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
         return own_result(ctx, replace(preview, follows_earlier_calls=True).stored() | outlook | listed)
     sides = (value, proposed) if is_predicted else None
     described = describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
-    preview = PreviewData.of(preview.stored() | described)
+    preview = preview.updated(described)
     preview = replace(preview, steady_digest=_steady_digest(current, value, proposed))
     if isinstance(reading, PageReading):
         preview = preview.with_warning(reading.page.warning)
