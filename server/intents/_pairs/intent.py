@@ -185,7 +185,7 @@ class _PairedBinding(WatchedBinding):
         found = self.watch.differences(ctx, before, after)
         now = self.watch.state(ctx, after)
         is_unsure = NOTICE in found or found.get(READ_BACK) == SHOWN_OTHERWISE or (now and now.unchecked)
-        if is_unsure:
+        if is_unsure or REMARK in found:  # a remark names other fields that have changed
             return replace(receipt, data={**receipt.data, **found})
         return super().with_differences(ctx, receipt, before, after)
 

@@ -119,12 +119,30 @@ class _Matcher:
             self.visit_members(path, inner)
         elif path[-1] == "content" and self._is_encoded_file() and not _is_encoded_text(value):
             self._add_plain_content(path, value)
+        elif self._may_be_stored_elsewhere(path):
+            self.found.unread[path] = value
         elif not self._call.is_condition(path, value) and (located := self._locate(path)):
             self._add(path, value, *located)
         elif can_open and isinstance(self._item, dict) and self._is_wrapper(path):
             self.visit_members(path, inner)
         else:
             self.found.unread[path] = value
+
+    def _may_be_stored_elsewhere(self, path: FieldPath) -> bool:
+        """Whether the field is null beside a record that is named after it, so that the null may not be its value.
+
+        {"run_limit": null, "shared_run_limit": {"id": 7, "limit": 20}}
+        """
+        located = self._locate(path)
+        if located is None or self._call.terms.is_former:
+            return False
+        name, _, stored = located
+        if stored is not None:
+            return False
+        words = snake_case(name)
+        last_word = words.rpartition("_")[2]
+        records = (value for other, value in self._item.items() if snake_case(other).endswith(f"_{words}"))
+        return any(values_at(record, [last_word]) for record in records)
 
     def _is_encoded_file(self) -> bool:
         """A tool often takes a file's text, while its read passes on the API's Base64."""
