@@ -21,6 +21,7 @@ from execution.core._run_time import run_time_ms
 from execution.text._plurals import list_first
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
+from execution.views.titles import shorten_title
 from server._approvals.all_changes import cut_values_note, fields_of, signed_results
 from server._approvals.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomApprovalScreen, RequestScreen, field_label
 from server._approvals.argument_layout import ArgumentBlock
@@ -79,7 +80,7 @@ def render_approval(
             "when",
             shown.unauthorized or format_time(run_at_ms or run_time_ms(approval)) or _describe_timing(subject, held),
         ),
-        *shown.facts(() if whole else hidden),
+        *(shown.facts(()) if whole else _with_read_title(shown, shown.facts(hidden))),
         *_object_rows(shown),
         ("rules", approval.reason),
         ("approved by", approval_view(shown.saga).progress),
@@ -154,7 +155,7 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
         if each.done and each.ending in ("rejected", "cancelled", "withdrawn", "approval_expired"):
             result = each.ending.replace("_", " ")
         yield text_line(f"  {each.command_id}, {age} ago, {result}")
-        yield quote_untrusted([" ".join(each.title.split())], {})
+        yield quote_untrusted([" ".join((each.short_title or each.title).split())], {})
 
 
 def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
@@ -164,6 +165,13 @@ def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         if call.diff:
             yield text_line(f"\nChanges by call {call.position}:", "bold")
             yield quote_untrusted(call.diff.split("\n"))
+
+
+def _with_read_title(shown: RequestScreen, rows: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    """A wrapped call's first title is guessed from its arguments. The one from its read names the real object."""
+    if "tool" not in shown.subject or shown.title == shorten_title(str(shown.subject.get("title"))):
+        return rows
+    return [(name, shown.title if name == "title" else value) for name, value in rows]
 
 
 def _object_rows(shown: RequestScreen) -> list[tuple[str, str]]:
