@@ -32,9 +32,12 @@ def with_tool_result(view: CommandView, saga: SagaState) -> CommandView:
     """Say what the tool itself reported, if that is all that is known about the call."""
     tool = wrapped_tool_name(saga.root.command_type)
     returned = any("output" in result for result in view.results.values())
-    if tool and returned and view.done and view.ending == "completed" and view.verified is False:
+    is_unverified = bool(tool) and view.done and view.ending == "completed" and view.verified is False
+    if is_unverified and returned:
         limit = "could not verify all of" if notices_of(saga) else "has not checked"
         return view.with_outcome("ran", f"Remit {limit} the outcome, so see the tool's answer.")
+    if is_unverified and notices_of(saga):  # its response was lost, and a read has shown a part of the write
+        return view.with_outcome("ran", "Remit could not verify all of the outcome.")
     if view.state == TOOL_ERROR and (cause := _unsupported_request(view)):
         return replace(view.with_notes(cause), next_action="stop")
     return view

@@ -49,6 +49,31 @@ async def test_a_write_to_a_part_shows_and_guards_the_whole_object(desk, tracker
     assert [tracker.issue(number)["comments"] for number in (1, 2)] == [[], ["Bye"]]
 
 
+async def test_a_null_beside_a_record_of_that_name_is_not_taken_for_the_value(desk, tracker):
+    tracker.edit(1, other={"note": None, "shared_note": {"id": 7, "note": "Ours"}})
+    async with serving(desk) as agent:
+        waiting = await agent.propose(*update(1, note="Mine"))
+        tracker.edit(1, other={"note": None, "shared_note": {"id": 7, "note": "Theirs"}})
+        ended = await approved(agent, waiting)
+        assert ("Ours" in page(agent), ended["state"], "note" in tracker.issue(1)) == (True, "FAILED", False)
+
+
+async def test_a_recovered_write_with_an_unread_argument_is_not_called_different(desk, tracker):
+    async with serving(desk) as agent:
+        tracker.set(exit="after")
+        done = await agent.run(*update(1, body="New", note="Mine"))
+    assert (done["state"], done["verified"]) == ("SUCCESS", False)
+    assert "could not read back `note`" in done["say_to_user"]
+    assert "no longer matches" not in done["say_to_user"]
+
+
+async def test_the_terminal_names_the_object_that_was_read(desk, tracker):
+    async with serving(desk) as agent:
+        waiting = await agent.propose(*update(1, title="Logout fails"))
+        shown = await desk.asks("approve", waiting["command_id"], "--show", as_json=False)
+    assert re.search("title +Update issue: 1 “Login fails”", shown.stdout), shown.stdout
+
+
 async def test_a_loss_beyond_the_page_is_reported_and_the_earlier_object_is_kept(desk, tracker):
     async with serving(desk) as agent, operating(desk) as operator:
         tracker.set(edits_during_write={"1": {"labels": ["bug"]}})
