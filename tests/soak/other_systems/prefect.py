@@ -79,7 +79,7 @@ def _jobs(client):
         replace(block, kept="loader"),
         _job(deployments, "delete a deployment", "delete_deployment", None, None, mine, "orders"),
         _job(variables, "delete a variable", "delete_variable", None, None, value, "eu-west"),
-        replace(queue, meanwhile=poll),
+        replace(queue, unsettle=poll, meanwhile=poll),
     ]
 
 

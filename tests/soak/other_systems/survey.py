@@ -1,7 +1,7 @@
 """Everyday jobs on five systems from PyPI and npm, wrapped with default settings. `make test-jobs` runs them.
 
 It prints each system's figures, and writes every page and status to a file whose name it prints too.
-TEST_JOBS="delete,move" runs only those jobs.
+TEST_JOBS="delete,move" runs only those jobs. TEST_DISTANCE_MS delays each response.
 """
 
 import os
@@ -30,11 +30,12 @@ async def test_pages_and_statuses_are_true(desk, tmp_path, monkeypatch, start):
     found = {}
     with start(folder, monkeypatch) as system:
         async with wrapped(desk, system) as plain:
-            trial = RecordedTrial(**vars(plain), record=record)
+            trial = RecordedTrial(**vars(plain), record=record, desk=desk)
             for job in system.jobs:
                 if only is None or job.name in only.split(","):
                     found[job.name] = await trial.run(job)
                     print(f"{job.name}: lacks {sorted(found[job.name].failed)}, untrue {found[job.name].untrue}")
+            print(f"The approver waived a field for: {trial.waived}")
 
     for check in CHECKS:
         print(f"{start.__name__}: {check} {sum(check not in each.failed for each in found.values())} of {len(found)}")

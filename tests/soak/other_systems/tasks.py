@@ -76,13 +76,11 @@ class Tasks:
             self.job("tag", "modify", {"add_tags": ["soon"]}, {"tags": ["papers", "soon"]}, "-papers", "papers"),
             self.job("complete", "complete", {}, {"status": "completed"}, "Renew both passports", "household"),
             # The urgency of a task that is due soon rises by itself.
-            replace(delete, create=self._create_due_soon, meanwhile=self._wait_for_urgency),
+            replace(delete, unsettle=self._make_due_soon, meanwhile=self._wait_for_urgency),
         ]
 
-    def _create_due_soon(self):
-        target = self.create()
+    def _make_due_soon(self, target):
         self.run(target.own, "modify", "due:now+2d")
-        return target
 
     def _wait_for_urgency(self, target):
         def urgency():

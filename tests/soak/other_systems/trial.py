@@ -3,11 +3,12 @@
 import json
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.server.console.visitor import text
 from tests.server.wrapping.profiled import approved
+from tests.server.wrapping.selections import key_file
 from tests.support.wrapping.jobs.checks import Job, Trial, _contents
 
 _HEADINGS = r'<h1.*?</h1>|<h3><span class="number">.*?</h3>'
@@ -21,12 +22,14 @@ class CheckedJob(Job):
 
     kept: a text that the job leaves in the system, although its read may suggest that it is removed.
     option: an argument that makes the job change another object than its read shows.
-    meanwhile: what the system does by itself while the proposal waits. It must not stop the job.
+    meanwhile: what the system does by itself while the proposal waits. The job must run, if need be after a waiver.
+    unsettle: makes the object one that the system changes by itself.
     """
 
     kept: str = ""
     option: str = ""
     meanwhile: Callable = lambda target: None
+    unsettle: Callable = lambda target: None
 
 
 @dataclass(kw_only=True)
@@ -34,6 +37,8 @@ class RecordedTrial(Trial):
     """The check "ran" fails if a job that nobody disturbed did not succeed."""
 
     record: Path
+    desk: object
+    waived: list = field(default_factory=list)
 
     def __post_init__(self):
         send = self.agent.send
@@ -66,7 +71,7 @@ class RecordedTrial(Trial):
         target = job.create()
         status = await self.propose(*job.calls(target))
         page = await self._page(status)
-        is_shown = job.named in _contents(_HEADINGS, page) and job.replaced in text(page)
+        is_shown = job.named in _contents(_HEADINGS, page) and job.replaced in _contents("<main.*</main>", page)
         findings.check("shown", is_shown, _contents(_HEADINGS, page))
 
         before = job.state(target)
@@ -94,9 +99,14 @@ class RecordedTrial(Trial):
 
     async def _check_undisturbed(self, job, findings):
         target = job.create()
+        job.unsettle(target)
         status = await self.propose(*job.calls(target))
-        page = await self._page(status)
         job.meanwhile(target)
+        page = await self._page(status)
+        if 'name="unguard"' in page.text:
+            self.waived.append(job.name)
+            waiver = ("--preview-again", "--unguard-changed", "--operator-key", str(key_file(self.desk)))
+            await self.desk.asks("approve", status["command_id"], *waiver)
         ended = await approved(self.agent, status)
         stored = job.state(target)
         self._write("STORE", stored)

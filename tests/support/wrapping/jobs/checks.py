@@ -9,10 +9,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from html import unescape
 
+import httpx
+
 from execution.core._calls.shown_values import ON_REQUEST
+from tests.adapters.database.distance import DISTANCE_S
 from tests.server.console.visitor import text
 from tests.server.wrapping.console import operating
 from tests.server.wrapping.profiled import approved, losing, serving, undo
+from tests.testbeds.delay_proxy import delay_proxy
 from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy
 
 SERVER = "system"
@@ -64,12 +68,14 @@ class Findings:
 
 @contextlib.contextmanager
 def proxy_to(url):
-    proxy = FaultProxy(str(url))
-    proxy.start()
-    try:
+    with contextlib.ExitStack() as stack:
+        url = httpx.URL(str(url))
+        if DISTANCE_S:
+            url = url.copy_with(port=stack.enter_context(delay_proxy(url.port, DISTANCE_S)).port)
+        proxy = FaultProxy(str(url))
+        proxy.start()
+        stack.callback(proxy.stop)
         yield proxy
-    finally:
-        proxy.stop()
 
 
 def is_gone(state):
@@ -86,6 +92,7 @@ async def survey(desk, system, only=None):
 async def wrapped(desk, system):
     folder = desk.home.parent / "relay"
     folder.mkdir()
+    (folder / "delay").write_text(str(DISTANCE_S))
     command = losing(folder, "-", *system.command) if system.command else ()
     await desk.wrapped(SERVER, *system.options, command=command)
     async with serving(desk) as agent, operating(desk) as operator:
