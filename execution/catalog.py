@@ -156,6 +156,7 @@ class GroupSupport:
     read_ahead: before a preview, gets the parameters of that call and the later ones, to read their objects together.
     is_reproducible: `is_reproducible(proposal, params)` says, without I/O, whether the proposal still gives the frozen
         values. An upgrade can change that.
+    name_of: `name_of(params)` is what people call the object, for a plan's title.
     """
 
     obstacle: Callable[[Mapping[str, Any]], str]
@@ -163,6 +164,7 @@ class GroupSupport:
     needs_person: Callable[[Mapping[str, Any]], str | None]
     read_ahead: Callable[[Ports, Sequence[Mapping[str, Any]]], Awaitable[None]] | None = None
     is_reproducible: Callable[[Proposal, Mapping[str, Any]], bool] | None = None
+    name_of: Callable[[Mapping[str, Any]], str] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,6 +22,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "html:escape",
     ),
     "execution.sagas.publishing.saga": ("execution.sagas.publishing._undo.proposals:ArticleUndo as EditUndo",),
+    "execution.text.sanitizer": ("execution.text.html_tokens:tokenize_with_source", "html:escape", "re:"),
     "server._backup.move_to_postgresql": ("capabilities.keyfile:PRIVATE_MODE",),
     "server._clients.config": (
         "capabilities.keyfile:read_token_file",

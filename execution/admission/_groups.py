@@ -220,13 +220,29 @@ def frozen_group(proposal: Proposal, planned: Sequence[PlannedProposal], salts: 
         "object_id": proposal.object_id,
         "version": proposal.version,
         "key_label": "",
-        "title": proposal.title,
+        "title": _title_with_names(proposal, planned),
         "arguments": {},
         "calls": listed,
     }
     named = (each for call, each in zip(proposal.calls, planned, strict=True) if not call.uses)
     objects = tuple(sorted({name for each in named for name in _objects_of_call(each)}))
     return Plan(params=params, resources=(), erasable=True, documents=tuple(documents), objects=objects)
+
+
+def _title_with_names(proposal: Proposal, planned: Sequence[PlannedProposal]) -> str:
+    """If the title ends with the IDs of the calls' objects, put their names there instead."""
+    from execution.text._plurals import list_few
+
+    ids = f" of {list_few([call.proposal.object_id for call in proposal.calls])}"
+    if not proposal.title.endswith(ids):
+        return proposal.title
+    names = []
+    for each in planned:
+        support = each.intent.in_group
+        if support is None or support.name_of is None:
+            return proposal.title
+        names.append(support.name_of(each.plan.params))
+    return f"{proposal.title.removesuffix(ids)} of {list_few(names)}"
 
 
 def _objects_of_call(call: PlannedProposal) -> tuple[str, ...]:

@@ -39,6 +39,11 @@ ALT_TEXT_REACH: Final = (
 )
 PICTURE_FIELD: Final = "picture"
 """In a plan's preview of an alt text, the field with the reference of Remit's copy of the picture."""
+SEARCH_FIELD: Final = "search result"
+TEXT_FIELD: Final = "text that becomes public"
+"""Further fields in a plan's preview of an edit."""
+KEPT_FEATURED: Final = "featured, unchanged"
+"""The `use` of the featured image that a hidden post already has, among the pictures of a request to publish it."""
 UNSAVABLE: Final = "account_cannot_save"
 """A key in the read of a post or part. For each text, it names the markup that Remit's account could not write."""
 

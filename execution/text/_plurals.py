@@ -21,3 +21,10 @@ def and_more(count: int) -> str:
 def list_first(names: Sequence[str], limit: int) -> str:
     """Join the first names and count the rest, as in `a, b and 3 more`."""
     return ", ".join(names[:limit]) + and_more(len(names) - limit)
+
+
+def list_few(names: Sequence[str]) -> str:
+    """Join up to three names, as in `a, b and c`. Of a longer list, name the first two."""
+    if len(names) > 3:
+        return list_first(names, 2)
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
-from html import escape
 from typing import Final
 
 import nh3
 
-from execution.text.html_tokens import HtmlComment, HtmlTag, Piece, nesting_depth, tokenize_html, tokenize_with_source
+from execution.text.html_tokens import HtmlComment, HtmlTag, Piece, nesting_depth, tokenize_html
 from execution.text.notices import ContentRefused
 
 DEPTH_MAX: Final = 1_000
@@ -57,35 +55,18 @@ def sanitize_html(html: str) -> str:
     )
 
 
-def inert_preview_html(html: str) -> str:
-    """Reduce HTML to structure and text for a preview. Link and media URLs move to `data-to` and `data-from`, which
-    browsers do not load. Raises ContentRefused (too_complex)."""
+def inert_preview_html(html: str, pictures: Mapping[str, str] | None = None) -> str:
+    """Rewrite HTML for a preview that runs nothing and hides nothing. Raises ContentRefused (too_complex).
+
+    It loads only the images in `pictures`, which maps each one's source to the URL of a copy.
+    """
+    from execution.text._reading.view import reading_html
+
     found = tuple(tokenize_html(html))
     references = sum(piece.count("&") ** 2 for piece in found if isinstance(piece, str))
     if nesting_depth(found) > DEPTH_MAX or references > REFERENCES_MAX**2:
         raise ContentRefused("too_complex")
-    html = "".join(_media_player_label(piece) + source for piece, source in tokenize_with_source(html))
-    bare = nh3.clean(
-        sanitize_html(html), tags=set(ALLOWED_TAGS - _PLAYERS), attributes={"*": set(), **_INERT}, link_rel=None
-    )
-    return _IMG.sub(_picture_label, bare.replace('<a href="', '<a data-to="'))
-
-
-_PLAYERS: Final = frozenset({"audio", "embed", "iframe", "source", "video"})
-_INERT: Final[dict[str, set[str]]] = {"a": {"href"}, "img": {"alt", "src"}, "td": {"colspan"}, "th": {"colspan"}}
-_IMG: Final = re.compile(r"<img([^>]*)>")
-"""Cleaned HTML has no bare `>` within a tag."""
-_IMG_ATTRIBUTE: Final = re.compile(r' (alt|src)="([^"]*)"')
-
-
-def _media_player_label(piece: Piece) -> str:
-    url = dict(piece.attributes).get("src") if isinstance(piece, HtmlTag) and piece.name in _PLAYERS else None
-    return f'<i><a href="{escape(url)}">Embedded media</a></i>' if url else ""
-
-
-def _picture_label(found: re.Match[str]) -> str:
-    said = dict(_IMG_ATTRIBUTE.findall(found[1]))
-    return f'<i data-from="{said.get("src", "")}">Picture: {said.get("alt") or "(no description)"}</i>'
+    return reading_html(html, pictures or {})
 
 
 def removed_by_clean(raw: str) -> tuple[str, ...]:

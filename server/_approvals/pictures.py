@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from capabilities.details import GrantAction
-from execution.ports._site_parts import PICTURE_FIELD
+from execution.ports._site_parts import KEPT_FEATURED, PICTURE_FIELD
 from execution.proposal import CallView
 from execution.text.lint import ARTIFACT
 
@@ -21,6 +21,16 @@ class ShownPicture:
     alt: str | None
     sha256: str | None
     use: str = "in the content"
+
+    @property
+    def is_featured(self) -> bool:
+        """Whether it is the post's featured image."""
+        return self.use in ("featured", KEPT_FEATURED)
+
+
+def featured_among(pictures: Sequence[ShownPicture]) -> ShownPicture | None:
+    """Return the featured image, if there is one."""
+    return next((each for each in pictures if each.is_featured), None)
 
 
 def picture_of_call(call: CallView) -> ShownPicture | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
@@ -15,6 +15,9 @@ from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, picture_of_call
 from server._approvals.plan_summary import PlanSummary, summarize_plan
 from server._approvals.request import SAME_VALUES_HEADING, CustomApprovalScreen, _exact_rows
+
+if TYPE_CHECKING:
+    from server._approvals.post_edits import PostEdit
 
 _LEFT_NAMED_MAX: Final = 3
 _UNDO: Final = {
@@ -53,6 +56,12 @@ class PlanApprovalScreen(CustomApprovalScreen):
     def pictures_by_call(self) -> dict[int, ShownPicture]:
         """Return the pictures by the position of their call."""
         return {call.position: picture for call in self.group.calls if (picture := picture_of_call(call))}
+
+    def post_edits(self) -> dict[int, PostEdit]:
+        """Return the edits of posts by the position of their call."""
+        from server._approvals.post_edits import post_edit
+
+        return {call.position: edit for call in self.group.calls if (edit := post_edit(call))}
 
     def what_stays(self) -> str:
         """For the undo of a plan, return one sentence on the calls that it leaves as they are."""

@@ -30,7 +30,7 @@ from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
-from server._approvals.pictures import ShownPicture, shown_pictures
+from server._approvals.pictures import ShownPicture, featured_among, shown_pictures
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
@@ -92,6 +92,7 @@ FOR_MACHINES: Final = frozenset(
     {
         RENEWS_UNTIL,
         "approvals",
+        "baseline.harmless",
         "baseline.post_id",
         "baseline.raw_hash",
         "baseline.version",
@@ -199,6 +200,15 @@ class LiveArticle:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ArticleCard:
+    """What a list shows of an article beside its title. `thumbnail` is the hash of a stored picture."""
+
+    thumbnail: str | None = None
+    description: str = ""
+    categories: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RequestScreen:
     """One approval request of any kind. `proposed` and `live` are empty unless it has content of its own."""
 
@@ -257,6 +267,18 @@ class RequestScreen:
         """What the request does, if its kind has several actions."""
         return ""
 
+    @property
+    def makes_public(self) -> bool:
+        """Whether readers get a post that was hidden. All of its text is then new to them, changed or not."""
+        return False
+
+    @property
+    def draft_url(self) -> str:
+        """Where the site shows the draft in its theme. It is empty unless the draft was found to be harmless."""
+        baseline = self.subject.get("baseline") or {}
+        url = str(baseline.get("preview"))
+        return url if baseline.get("harmless") is True and url.startswith(("https://", "http://")) else ""
+
     def document(self) -> dict[str, Any]:
         """Return the whole request, for `--json`."""
         return {
@@ -305,6 +327,10 @@ class RequestScreen:
         """Return what a search engine gets, if the request writes a post."""
         return None
 
+    def card(self) -> ArticleCard:
+        """Return what a list shows of the request, if it writes a post."""
+        return ArticleCard()
+
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""
         return ()
@@ -312,6 +338,25 @@ class RequestScreen:
     def pictures(self) -> tuple[ShownPicture, ...]:
         """Return the pictures that the request adds."""
         return ()
+
+    def featured_picture(self) -> ShownPicture | None:
+        """Return the featured image, if the request sets one or makes one public."""
+        return featured_among(self.pictures())
+
+    def changed_pictures(self) -> list[ShownPicture]:
+        """Return the pictures with a copy that the content of the live article does not have."""
+        if self.live is None:
+            return []
+        from execution.sagas.publishing._content.picture_markup import image_sources
+
+        added = image_sources(self.proposed).keys() - image_sources(self.live.content).keys()
+        return [each for each in self.pictures() if each.sha256 and each.source in added]
+
+    def replaced_picture(self) -> ShownPicture | None:
+        """Return the featured image of the live article, if an earlier version left a copy of it."""
+        if self.live is None or not self.live.fields.get("pictures"):
+            return None
+        return featured_among(shown_pictures(self.live.fields, "", ""))
 
     def changes(self) -> tuple[str, ...]:
         """Return the fields that have a diff of their own."""
@@ -352,6 +397,15 @@ class ApprovalScreen(RequestScreen):
         if "edits" in self.subject:
             return "publish_draft" if self.subject.get("status") == "publish" else "edit"
         return "draft" if self.subject.get("status") == "draft" else self.subject.get("target", {}).get("mode", "")
+
+    @property
+    def makes_public(self) -> bool:
+        status = self.subject.get("status")
+        if self.live is None or status not in (None, "publish", "future"):
+            return False
+        if "edits" in self.subject:
+            return status is not None or "visibility_change" in self.subject
+        return self.action == "republish" or "visibility_change" in self.subject
 
     def diff(self, *, whole: bool) -> list[str]:
         """Return the diff from the live source to the proposed source."""
@@ -402,6 +456,19 @@ class ApprovalScreen(RequestScreen):
         if "meta_description" not in self.subject or self.subject.get("post_type") in PART_NAMES:
             return None
         return search_view(self.subject, self.proposed)
+
+    def card(self) -> ArticleCard:
+        subject = self.subject
+        if "tags" not in subject:
+            return ArticleCard()
+        result = subject.get("search", {}).get("after", {})
+        own = "" if "meta_description" in subject.get("difference", ()) else subject.get("meta_description")
+        copies = (each.sha256 for each in self.pictures() if each.sha256)  # the featured image is the first
+        return ArticleCard(
+            thumbnail=next(copies, None),
+            description=collapse_whitespace(result.get("description") or own or subject.get("excerpt") or ""),
+            categories=tuple(subject.get("categories") or ()),
+        )
 
     def _content_cautions(self) -> dict[str, list[str]]:
         """The plan's warning of claims is made again, because an editor may have changed the draft since."""
@@ -468,7 +535,8 @@ class ApprovalScreen(RequestScreen):
 
     def pictures(self) -> tuple[ShownPicture, ...]:
         """Return the featured image and the images that the content adds, from any source."""
-        return shown_pictures(self.subject, self.proposed, self.live.content if self.live else "")
+        known = self.live.content if self.live and not self.makes_public else ""
+        return shown_pictures(self.subject, self.proposed, known)
 
     def changes(self) -> tuple[str, ...]:
         """Return the fields, other than the content, that differ from the live article."""

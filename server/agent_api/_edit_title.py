@@ -7,13 +7,12 @@ from collections.abc import Sequence
 from html import unescape
 from typing import Final
 
-from execution.text._plurals import list_first
+from execution.text._plurals import list_few
 from execution.text.html_tokens import tokenize_html
 from execution.text.invisible_chars import escape_invisible
 from server.agent_api.arguments import TITLE_CHARS_MAX, ProposePublish
 
 TEXT_CHARS_MAX: Final = 60
-NAMES_MAX: Final = 3
 CANDIDATES_MAX: Final = 20
 _TEXT_ARGUMENTS: Final = ("replacements", "prepend", "append", "content", "payload_ref")
 _TEXT_FIELDS: Final = ("title", "excerpt", "meta_description")
@@ -74,8 +73,9 @@ def _shared_value_title(edits: Sequence[ProposePublish]) -> str:
 
 
 def _fields_title(edits: Sequence[ProposePublish]) -> str:
+    """Admission replaces the IDs at the end with the posts' titles, which only it can look up."""
     labels = list(dict.fromkeys(_label(name) for edit in edits for name in _given(edit)))
-    return f"Change the {_join(labels or ['text'])} of {_join([edit.article_id for edit in edits])}"
+    return f"Change the {list_few(labels or ['text'])} of {list_few([edit.article_id for edit in edits])}"
 
 
 def _given(edit: ProposePublish) -> list[str]:
@@ -103,9 +103,3 @@ def _short(text: str) -> str:
 
 def _count(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
-def _join(names: Sequence[str]) -> str:
-    if len(names) > NAMES_MAX:
-        return list_first(names, NAMES_MAX - 1)
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

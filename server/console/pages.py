@@ -49,6 +49,7 @@ from server._repair.apply_act import freeze_scopes
 from server._rules.similar_calls import similar_calls
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console import signing
+from server.console._approvals.article import article_layout
 from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
@@ -202,6 +203,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
     if not visit.active:
         return render_page("approval_news.html", visit, **news)
     calls = await calls_shown(shown)
+    changes = await asyncio.to_thread(_diffs_against_live, shown)
     statement, revision = (
         approvals.statement_to_sign(shown, visit.operator),
         await compare_with_rejected(visit.at, shown),
@@ -219,7 +221,8 @@ async def approval_page(visit: OperatorRequest) -> Response:
         undone=await undone_call(visit, shown.saga.root),
         outlook=undo_outlook(visit, shown.saga),
         similar=await similar_calls(visit.at, shown, visit.operator),
-        changes=await asyncio.to_thread(_diffs_against_live, shown),
+        changes=changes,
+        layout=await asyncio.to_thread(article_layout, visit, shown, changes),
         revision=revision,
         revised=await asyncio.to_thread(_revision_diffs, shown, revision) if revision else {},
         subject={**dict.fromkeys(_SOMETIMES), **shown.subject},
@@ -294,7 +297,16 @@ def _diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPa
             texts = shown.live_and_proposed_text(name)
         fields[approvals.field_label(name)] = word_diff(*texts)
     others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
-    return others | _content_diffs(shown.live.content, shown.proposed)
+    return others | _content_diffs(shown.live.content, _with_picture_names(shown))
+
+
+def _with_picture_names(shown: approvals.RequestScreen) -> str:
+    """Return the content with the number under which the page shows each stored picture, instead of its hash."""
+    html = shown.proposed
+    for number, picture in enumerate(shown.changed_pictures(), start=1):
+        if picture.source.startswith("artifact://"):
+            html = html.replace(f'"{picture.source}"', f'"new picture {number}"')
+    return html
 
 
 def _content_diffs(before: str, after: str) -> dict[str, list[DiffPassage]]:

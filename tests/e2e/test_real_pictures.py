@@ -17,7 +17,7 @@ from tests.testbeds.fault_proxy import fault_proxy_before
 WIDE = (2688, 252)
 """Wide enough for WordPress to replace the file with a scaled one."""
 WIDTHS_SHOWN = """
-const images = [...document.querySelectorAll(".theirs img")];
+const images = [...document.querySelector(".article iframe").contentDocument.images];
 Promise.allSettled(images.map((image) => image.decode())).then(() => arguments[0](images.map((i) => i.naturalWidth)));
 """
 

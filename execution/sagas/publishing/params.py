@@ -166,6 +166,12 @@ class PublishParams:
     public_media_only: bool = False
 
     @property
+    def makes_public(self) -> bool:
+        """Whether this is an edit that publishes or schedules a hidden post. An undo shows nothing new."""
+        is_named = self.edit is not None and "status" in self.named and not self.undoes
+        return is_named and self.status in ("publish", "future")
+
+    @property
     def proposal_hash(self) -> str:
         """A hash over content, metadata, target and recipients."""
         return params_digest(self)

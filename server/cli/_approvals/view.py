@@ -291,13 +291,19 @@ def approval_flags(*, allow_similar: bool, run_at: str | None) -> list[str]:
 
 
 def _render_content(shown: RequestScreen, *, whole: bool) -> Iterator[RenderableType]:
-    """Show new content as text and an update as a diff. With `whole`, show the source."""
+    """Show content that is new to readers as text, and an update as a diff. With `whole`, show the source."""
     if shown.live is None and not shown.proposed:
         return
     if shown.live is None and not whole:
         yield text_line("\nContent (new):", "bold")
         yield quote_untrusted(truncate_diff(readable_lines(shown.proposed), whole=False), {})
         return
+    if shown.makes_public:
+        lines = shown.proposed.split("\n") if whole else truncate_diff(readable_lines(shown.proposed), whole=False)
+        yield text_line("\nContent that becomes public:", "bold")
+        yield quote_untrusted(lines, {})
+        if shown.live is not None and shown.live.content == shown.proposed:
+            return
     heading = "Content (new):" if shown.live is None else "Content, compared with the live article:"
     yield text_line(f"\n{heading}", "bold")
     yield quote_untrusted((shown.diff(whole=True) if whole else shown.text_diff(whole=False)) or ["(no difference)"])

@@ -104,12 +104,14 @@ async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallV
     def lay_out(call: CallView) -> tuple[CallView, Change, str]:
         is_described = call.diff or call.undoes or changes_of(call) != UNKNOWN
         note = "" if is_described else missing_diff_note(call.arguments)
-        arguments = dict(call.arguments)
+        arguments = {} if call.position in edits else dict(call.arguments)  # an edit's values have their own layout
         if call.diff and arguments.get("title") == call.title:  # the heading shows it
             del arguments["title"]
         return call, change_of(arguments, [call.diff]), note
 
-    calls = shown.group.calls if isinstance(shown, PlanApprovalScreen) else ()
+    if not isinstance(shown, PlanApprovalScreen):
+        return []
+    calls, edits = shown.group.calls, shown.post_edits()
     return await asyncio.to_thread(lambda: list(map(lay_out, calls)))
 
 

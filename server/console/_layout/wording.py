@@ -32,6 +32,7 @@ _STEP: Final = re.compile(r"\b[A-Z]+(?:_[A-Z]+)+\b")
 _TIME: Final = re.compile(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\])")
 _CLI_HINT: Final = re.compile(r": `remit review ls`|; see `remit why \w+`")
 """References to commands that show what the page already shows."""
+_BOT: Final = re.compile(r"\bagent:(?P<owner>[^\s:]+?)\.bot\.(?P<name>[^\s,:]+)(?: \((?P=owner)\))?")
 _MINUTE_S: Final = 60
 
 STATES: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
@@ -164,8 +165,8 @@ def quoted_title(view: CommandView) -> str:
 
 
 def display_name(principal: str) -> str:
-    """Name an agent or operator without the journal's prefix."""
-    return re.sub(r"\b(agent|operator):", "", principal)
+    """Name an agent or operator without the journal's prefix. The agent `ann.bot.nightly` is "nightly (ann's bot)"."""
+    return re.sub(r"\b(agent|operator):", "", _BOT.sub(r"\g<name> (\g<owner>'s bot)", principal))
 
 
 def restriction_headline(restriction: Restriction) -> str:

@@ -235,11 +235,13 @@ async def test_article_preview_is_sanitized_and_sandboxed(world: World, olivia: 
     preview = await olivia.get(f"/previews/{command_id}")
     policy = preview.headers["content-security-policy"]
     assert policy.startswith("default-src 'none'; style-src 'sha256-")
-    assert policy.endswith("sandbox"), "no script, no form, nobody's origin"
+    assert policy.endswith("; sandbox allow-same-origin"), "no script, no form, no navigation"
+    assert "img-src 'self' data:;" in policy
     body = preview.text.partition("</style>")[2]
-    assert set(re.findall(r"<([a-z0-9]+)", body)) <= {"h1", "p", "a", "i", "br"}
-    assert set(re.findall(r' ([a-z-]+)="', body)) <= {"data-to", "data-from"}
-    assert "&lt;U+202E>evil" in body
+    assert set(re.findall(r"<([a-z0-9]+)", body)) <= {"header", "h1", "h2", "p", "a", "span", "br"}
+    assert set(re.findall(r' ([a-z-]+)="', body)) <= {"class", "dir", "title"}
+    assert set(re.findall(r' class="([^"]*)"', body)) <= {"note", "note missing", "source", "target", "gap"}
+    assert "&lt;U+202E&gt;evil" in body
     page = await olivia.get(f"/approvals/{command_id}")
     assert ("<b>Brew" in page.text, "<script>alert" in page.text, "evil.example/x.png" in page.text) == (
         False,
@@ -248,10 +250,7 @@ async def test_article_preview_is_sanitized_and_sandboxed(world: World, olivia: 
     )
     assert '<mark class="hidden" title="INVISIBLE SEPARATOR">U+2063</mark>' in page.text
     assert "Invisible characters" in text(page)
-    assert (
-        f'<iframe src="/previews/{command_id}" title="The article, without its links, scripts and pictures" sandbox>'
-        in page.text
-    )
+    assert f'<iframe src="/previews/{command_id}" title="The article" sandbox="allow-same-origin">' in page.text
 
 
 @pytest.mark.behaviour("console.needs")

@@ -16,8 +16,9 @@ from execution.ports import Ports
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import changed_fields
 from execution.ports._site_extras import ReadsAhead
-from execution.ports._site_parts import MEDIA, UNSAVABLE, part_kind
+from execution.ports._site_parts import MEDIA, TEXT_FIELD, UNSAVABLE, part_kind
 from execution.proposal import IntakeRefused, Proposal
+from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
@@ -34,7 +35,9 @@ from execution.sagas.publishing.params import PublishParams, guarded_stamps
 from execution.text._json_ld.documents import documents_in
 from execution.text._json_ld.figures import figures_in, rating_warnings
 from execution.text._line_diff import unified_diff
+from execution.text.invisible_chars import escape_invisible
 
+_NAME_CHARS_MAX: Final = 30
 _OWN_APPROVAL: Final = {
     "revision": "An editor changed the draft of this edit.",
     "losses": "The site drops or changes part of this edit.",
@@ -101,10 +104,14 @@ async def _preview(
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
     hidden = (f"Invisible character: {each}" for each in params.hidden)
     ratings = rating_warnings(content, "" if "status" in params.named else base.content)
-    fields = {"URL": base.url, **changed_values(params, base), **await alt_text_fields(ports, params, now_ms)}
+    fields: dict[str, Any] = {"URL": base.url, **changed_values(params, base)}
+    fields |= await alt_text_fields(ports, params, now_ms)
+    fields |= _ratings_and_prices(content)
+    if params.makes_public:
+        fields[TEXT_FIELD] = content
     return CallPreview(
         diff="\n".join(diff),
-        fields=fields | _ratings_and_prices(content),
+        fields=fields,
         warnings=(*notes, *params.warnings, *ratings, *frozen["edit"].get("stays", ()), *hidden),
         # A plan reports only the message of a finding.
         findings=tuple(replace(each, message=each.message or each.detail) for each in findings),
@@ -171,10 +178,21 @@ def _needs_person(subject: Mapping[str, Any]) -> str | None:
     return next((reason for name, reason in _OWN_APPROVAL.items() if subject.get(name)), None)
 
 
+def _post_name(frozen: Mapping[str, Any]) -> str:
+    """Return the title that the post has now. The plan may change it."""
+    title = plain_text(frozen["edit"]["title"])
+    if not title:
+        return str(frozen["article_id"])
+    if len(title) > _NAME_CHARS_MAX:
+        title = f"{title[: _NAME_CHARS_MAX - 1].rstrip()}…"
+    return f"“{escape_invisible(title)}”"
+
+
 EDITS_IN_GROUPS: Final = GroupSupport(
     obstacle=_obstacle,
     preview=_preview,
     needs_person=_needs_person,
     read_ahead=_read_ahead,
+    name_of=_post_name,
     is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )

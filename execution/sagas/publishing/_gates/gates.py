@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import re
 from collections.abc import Mapping
@@ -17,9 +18,10 @@ from execution.ports.wordpress import Rendering
 from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.pictures import featured_item, library_label
 from execution.sagas.publishing._gates.checks import LISTED_MAX, article_findings, external_urls
+from execution.sagas.publishing._gates.draft_link import is_harmless_draft
 from execution.sagas.publishing._gates.edit_checks import check_base, findings_caused_by_edit
 from execution.sagas.publishing._gates.fields import check_draft_language, shown_settings
-from execution.sagas.publishing._gates.pictures import pictures_to_approve
+from execution.sagas.publishing._gates.pictures import pictures_made_public, pictures_to_approve
 from execution.sagas.publishing._gates.search_preview import with_search_preview
 from execution.sagas.publishing._site.altered_fields import unstored_finding
 from execution.sagas.publishing._site.consequences import consequences_of_write
@@ -257,6 +259,7 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         if isinstance(more, CannotTell):
             return more
         shown |= {"site_warnings": [*more, *shown.get("site_warnings", ())]} if more else {}
+        shown |= await pictures_made_public(ports, context, post, shown.get("pictures", ()))
         shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
         changed = post["version"] != target.expected_version
         subject = await _with_site_rendering(ports, context, shown, changed=changed or params.edit is not None)
@@ -293,9 +296,11 @@ async def _with_site_rendering(
         if isinstance(unstored, CannotTell):
             return unstored
         losses = unstored
+    is_harmless = await asyncio.to_thread(is_harmless_draft, article, rendering, draft.reference)
     return {
         **shown,
         **replaced,
+        "baseline": {**shown["baseline"], "harmless": is_harmless},
         **{name: found for name, found in (("losses", losses), ("additions", additions)) if found},
         "target": {**shown["target"], **permalink},
         "difference": [name for name in shown["difference"] if name not in SHOWN_DIFFERENTLY],

@@ -1,0 +1,48 @@
+"""Decide whether the approval page may link to the staged draft, which the approver opens while signed in."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from execution.ports import Article
+from execution.ports._custom_fields import TERMS
+from execution.ports._post_fields import SETTINGS
+from execution.ports._search import SEO
+from execution.ports.wordpress import Rendering
+
+_SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags"})
+
+
+def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) -> bool:
+    """Whether everything that the proposal puts on the draft's page runs no script and loads only from the site.
+
+    The source and the rendering must both pass. An embed that failed now may work later, and a plugin may turn plain
+    text into a script.
+    """
+    from execution.text._reading.harmless import is_harmless_rendering, is_harmless_source
+    from execution.text._reading.markup import origins_of
+
+    origins = origins_of(draft_url)
+    if not origins:
+        return False
+    if not all(_is_harmless_field(name, value) for name, value in article.fields.items()):
+        return False
+    if not all(map(_is_plain, (article.meta_description, *article.tags))):
+        return False
+    if not all(is_harmless_source(html, origins) for html in (article.title, article.excerpt, article.content)):
+        return False
+    return all(is_harmless_rendering(html, origins) for html in (rendering.title, rendering.excerpt, rendering.content))
+
+
+def _is_harmless_field(name: str, value: Any) -> bool:
+    """A theme may print a custom field in any way, so even a number can be the ID of a video."""
+    if not value:
+        return True
+    is_known = name in _SET_BY_WORDPRESS or name.startswith((SEO, TERMS))
+    values = value if isinstance(value, list | tuple) else [value]
+    return is_known and all(map(_is_plain, values))
+
+
+def _is_plain(value: object) -> bool:
+    """Some SEO plugins run shortcodes in their fields."""
+    return set(str(value)).isdisjoint("<[")

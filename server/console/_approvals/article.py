@@ -1,0 +1,133 @@
+"""Lays out an article for its approver: the isolated view with its pictures, and what the console says around it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from execution.ports._site_parts import MEDIA
+from server._approvals.approvals import RequestScreen
+from server._approvals.diff import collapse_whitespace
+from server._approvals.pictures import ShownPicture
+from server._approvals.plan_screen import PlanApprovalScreen
+from server.console._layout.word_diff import DiffPassage
+from server.console.rendering import OperatorRequest
+from server.exits import CommandFailed
+
+SITE_PICTURES: Final = "site_pictures"
+"""The query parameter with which an approver asks for the pictures that are already on the site."""
+SHORT_DIFF_CHARS_MAX: Final = 2_500
+_DATA_URL: Final = re.compile(r"data:image/(?:png|jpeg|gif|webp);base64,[A-Za-z0-9+/=]+")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FramedArticle:
+    """`html` is untrusted. `pictures` maps each image's source to its URL. `header` is markup that Remit wrote."""
+
+    html: str
+    pictures: Mapping[str, str] = field(default_factory=dict)
+    header: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ArticleLayout:
+    """What the approval page needs besides the request.
+
+    has_frame: the request has a text to read. A library picture has only an alt text.
+    changes_first: the differences from the live post stand above the article.
+    on_site: how many pictures Remit has no copy of, but the approver can load from the site.
+    links: where the text's links lead. uncopied: the new pictures that the approver can only open by their address.
+    downloaded: the addresses from which Remit has copied pictures.
+    """
+
+    has_frame: bool
+    changes_first: bool
+    on_site: int
+    shows_site_pictures: bool
+    links: Sequence[str]
+    uncopied: Sequence[ShownPicture]
+    downloaded: Sequence[str]
+
+
+def picture_url(command_id: str, sha256: str) -> str:
+    """Return the URL of a request's stored picture. Loading it does not extend the session."""
+    return f"/pictures/{command_id}?inline={sha256}&again"
+
+
+def requested_origins(visit: OperatorRequest, shown: RequestScreen) -> tuple[str, ...]:
+    """Return the origins from which the view may load pictures. There are none until the approver asks."""
+    return _site_origins(visit, shown) if SITE_PICTURES in visit.request.query_params else ()
+
+
+def _site_origins(visit: OperatorRequest, shown: RequestScreen) -> tuple[str, ...]:
+    """Only remit.toml names them, so no agent has a say."""
+    from execution.text._reading.markup import origins_of
+
+    site = visit.at.config.settings.site.get(shown.saga.root.site)
+    return origins_of(site.url, site.public_url) if site else ()
+
+
+def article_layout(
+    visit: OperatorRequest, shown: RequestScreen, changes: Mapping[str, Sequence[DiffPassage]]
+) -> ArticleLayout:
+    """Decide how the page of a built-in intent is arranged."""
+    from execution.text._reading.view import link_targets
+
+    copies = _picture_urls(shown, shown.proposed, ())
+    with_site = _picture_urls(shown, shown.proposed, _site_origins(visit, shown))
+    pictures = shown.pictures()
+    passages = (passage for diff in changes.values() for passage in diff if not passage.folded)
+    size = sum(len(span.text) for passage in passages for line in passage.lines for span in line)
+    return ArticleLayout(
+        has_frame=bool(shown.proposed) and shown.subject.get("post_type") != MEDIA,
+        changes_first=size <= SHORT_DIFF_CHARS_MAX or ("edits" in shown.subject and not shown.makes_public),
+        on_site=len(with_site) - len(copies),
+        shows_site_pictures=SITE_PICTURES in visit.request.query_params,
+        links=link_targets(shown.proposed),
+        uncopied=[each for each in pictures if not each.sha256],
+        downloaded=[each.source for each in pictures if each.sha256 and each.source.startswith(("http:", "https:"))],
+    )
+
+
+def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | None) -> FramedArticle:
+    """Return what the frame shows. `call` is the position of a plan's call. Raises CommandFailed."""
+    from execution.text._json_ld.documents import without_plain_scripts
+
+    if isinstance(shown, PlanApprovalScreen):
+        texts = {str(position): edit.text for position, edit in shown.post_edits().items() if edit.text}
+        if call not in texts:
+            raise CommandFailed("artifact_missing", "This call has no article.")
+        return FramedArticle(html=texts[call], pictures=_picture_urls(shown, texts[call], origins))
+    # The page shows structured data in words, in a section of its own.
+    html = without_plain_scripts(shown.proposed) if shown.search() else shown.proposed
+    return FramedArticle(html=html, pictures=_picture_urls(shown, html, origins), header=_header(shown))
+
+
+def _header(shown: RequestScreen) -> str:
+    from execution.text._reading.view import picture_html, visible_text
+
+    title = visible_text(collapse_whitespace(shown.subject.get("title") or ""))
+    image = ""
+    if featured := shown.featured_picture():
+        url = picture_url(shown.approval.root_id, featured.sha256) if featured.sha256 else None
+        image = picture_html(featured.url or featured.source, featured.alt or "", url, label="Featured image")
+    return f"<header><h1>{title}</h1>{image}</header>"
+
+
+def _picture_urls(shown: RequestScreen, html: str, origins: Sequence[str]) -> dict[str, str]:
+    """Remit's copy comes first, because that is what the signature covers."""
+    from execution.text._reading.markup import site_picture_url
+    from execution.text._reading.view import attribute_values
+
+    copies = {each.source: each.sha256 for each in shown.pictures() if each.sha256}
+    urls = {}
+    for source in attribute_values(html, "img", "src"):
+        if source in copies:
+            urls[source] = picture_url(shown.approval.root_id, copies[source])
+        elif _DATA_URL.fullmatch(source):
+            urls[source] = source
+        elif url := site_picture_url(source, origins):
+            urls[source] = url
+    return urls
