@@ -167,12 +167,14 @@ def _decoded(value: Any) -> Any:
 
 
 def _decoded_result(document: Any) -> Any:
-    """FastMCP returns a tool's text as `{"result": "…"}`."""
-    is_wrapped = isinstance(document, dict) and document.keys() == {"result"}
-    if not is_wrapped or not isinstance(document["result"], str):
+    """FastMCP returns a tool's text or object as `{"result": …}`."""
+    if not isinstance(document, dict) or document.keys() != {"result"}:
         return document
-    parsed = _json_in(document["result"])
-    return document["result"] if parsed is None else parsed
+    result = document["result"]
+    if not isinstance(result, str):
+        return result if isinstance(result, dict) else document
+    parsed = _json_in(result)
+    return result if parsed is None else parsed
 
 
 def _content_keys(value: dict[str, Any]) -> list[str]:

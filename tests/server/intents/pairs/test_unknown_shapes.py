@@ -143,6 +143,7 @@ def test_an_envelope_may_have_any_other_members():
     [
         replace(response("Error executing tool describe_sheet: Sheet 'Old' not found"), is_error=True),
         response({"result": "Error: Sheet 'Old' not found.\nTip: list them."}),
+        response({"result": {"title": None, "error": "NOT_FOUND", "message": "Sheet not found: Old"}}),
         response('\n# Sheet Not Found in main: "Old"\n\nTry another name.'),
     ],
 )
