@@ -141,6 +141,11 @@ class HttpWrite:
         self._connection = opened
         return None
 
+    def take_connection(self, holder: HttpWrite) -> None:
+        """Use a connection that was opened before the fence, for a request that could not be built until now."""
+        self._connection = holder._connection
+        holder._connection = None
+
     async def send(self, deadline_s: float) -> WriteOutcome:
         return await self._send_on_connection(deadline_s)
 

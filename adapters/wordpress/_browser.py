@@ -31,6 +31,7 @@ from adapters.wordpress.text_fields import plain_text
 from capabilities.strict_json import JsonValue
 from execution.core._host_obstacles import HOST_ADVICE, HOST_OUTAGES, USERS_BLOCKED
 from execution.core.outcomes import CannotTell
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, parse_footnotes
 from execution.ports._reads import ReadFailed
@@ -463,6 +464,8 @@ class WordPressBrowser:
             modified_gmt=post.modified_gmt,
             category_ids=post.categories,
             categories=tuple(categories.get(each, f"#{each}") for each in post.categories),
+            primary_category_id=post.other.get(PRIMARY_CATEGORY),
+            primary_category=categories.get(post.other.get(PRIMARY_CATEGORY, 0), ""),
             tag_ids=post.tags,
             tags=tuple(tags.get(each, f"#{each}") for each in post.tags),
             featured_media=post.featured_media,

@@ -8,10 +8,11 @@ from typing import Any
 
 from adapters.wordpress import responses
 from adapters.wordpress._search_fields import with_search_fields
-from adapters.wordpress.posts import KEY, Post, article_hash
+from adapters.wordpress.posts import KEY, PRIMARY_FIELD, Post, article_hash
 from execution.core.events import canonical
 from execution.core.outcomes import Absent, Foreign, LookupResult, Present
 from execution.ports import Article
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import ACF, TERMS
 from execution.ports._post_fields import META, TEXTS, changed_fields, field_hash
 from execution.ports._search import DEFAULTS
@@ -28,6 +29,8 @@ def request_body(fields: Mapping[str, Any], article: Article, *, always: tuple[s
             meta[name.removeprefix(META)] = value
         elif name.startswith(ACF):
             body.setdefault("acf", {})[name.removeprefix(ACF)] = value
+        elif name == PRIMARY_CATEGORY:
+            body[PRIMARY_FIELD] = value
         else:
             body[name.removeprefix(TERMS)] = value
     search = {name: body.pop(name) for name in DEFAULTS if name in body}

@@ -25,11 +25,13 @@ from adapters.transport.addresses import path_and_query
 from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import Reply, UnreadableResponse
+from adapters.transport.writes import HttpWrite
 from adapters.wordpress import responses as answers
 from adapters.wordpress._browser import WordPressBrowser
 from adapters.wordpress._draft_deletion import DraftDeletion
 from adapters.wordpress._host_checks import check_home_page
 from adapters.wordpress._named_fields import has_status, observe_edit, request_body, unmet_fields, with_written_stamps
+from adapters.wordpress._new_categories import with_created_categories, write_with_categories
 from adapters.wordpress._parts import WordPressParts
 from adapters.wordpress._plugin_use import PluginUse
 from adapters.wordpress._search_reads import WordPressSearch
@@ -70,6 +72,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Listing, Symptom
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._post_fields import REDIRECTS_MOVES, TEXTS
 from execution.ports.wordpress import PublicPage, Rendering
 
@@ -262,6 +265,12 @@ class WordPressSite:
             return Foreign(code="gone", receipt=None if isinstance(post, PostNotFound) else post.receipt())
         if self._use and self._use.lacks_plugin(post, article):
             return CannotTell(code="plugin_missing")
+        if PRIMARY_CATEGORY in article.fields and PRIMARY_CATEGORY not in post.other:  # WordPress would ignore it
+            return CannotTell(code="plugin_missing")
+        complete = await with_created_categories(self._read, article)
+        if isinstance(complete, CannotTell):
+            return complete
+        article = complete
         if article.only is not None:
             return await self._observe_edit(post, article, baseline_hash, expected_version)
         unchanged = _is_unchanged(post, expected_version, article)
@@ -488,9 +497,13 @@ class WordPressSite:
             partial(answers.classify_publish_response, post_id=post_id, article=article),
             await self._current_if_match_header(post_id, expected_version, article),
         )
-        if article.save_revision and not self._plugin:  # the plugin saves one itself
-            return self._system.write_after_revision(f"/wp/v2/{self._kind}/{post_id}", fields, judge)
-        return self._prepare_post_request(f"/{self._kind}/{post_id}", fields, judge, headers)
+
+        def post_write(body: dict[str, object]) -> HttpWrite:
+            if article.save_revision and not self._plugin:  # the plugin saves one itself
+                return self._system.write_after_revision(f"/wp/v2/{self._kind}/{post_id}", body, judge)
+            return self._prepare_post_request(f"/{self._kind}/{post_id}", body, judge, headers)
+
+        return await write_with_categories(self._read, article.new_categories, fields, post_write)
 
     def _meta_fields(self, article: Article, marker: str = "") -> dict[str, object]:
         """Return the meta fields for Remit's plugin and for SEO plugins. A new draft has no description to clear."""
@@ -551,7 +564,7 @@ class WordPressSite:
         fields: dict[str, object],
         judge: Callable[[Reply], WriteOutcome],
         headers: Mapping[str, str] = {},
-    ) -> Prepared:
+    ) -> HttpWrite:
         body = canonical(fields).encode()
         return self._system.write("POST", API + path, body, judge=judge, headers=headers)
 

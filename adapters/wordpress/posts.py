@@ -23,6 +23,7 @@ from adapters.wordpress.seo import stored_descriptions
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import Receipt
 from execution.ports import Article, MarkedObject
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._post_fields import META, TEXTS, VISIBILITY
 from execution.ports._search import SearchSettings
 from execution.ports.wordpress import Rendering
@@ -30,6 +31,7 @@ from execution.ports.wordpress import Rendering
 TRASHED: Final = "__trashed"
 KEY: Final = "_remit_key"
 DESCRIPTION: Final = "_remit_description"
+PRIMARY_FIELD: Final = "remit_primary_category"
 DUPLICATES_LOOKED_FOR: Final = 4
 """The number of duplicate slugs (`X-2` … `X-5`) to look for besides `X`."""
 _MARKED: Final = re.compile(r"remit-([a-z2-7]{16,52})(?:-[0-9a-f]{16})?(?:-[0-9]+)?")
@@ -247,6 +249,7 @@ def parse_post(value: JsonValue) -> Post:
         redirects_moves=value.get("remit_redirects_moves") is True,
         other={
             **added_values(value),
+            **({PRIMARY_CATEGORY: value[PRIMARY_FIELD]} if PRIMARY_FIELD in value else {}),
             "author": value.get("author", 0),
             "comment_status": value.get("comment_status", ""),
             **({META + key: each for key, each in meta.items()} if isinstance(meta, dict) else {}),

@@ -70,6 +70,10 @@ UPLOAD: Final[Refusals] = {
     (500, "rest_upload_sideload_error"): _IMAGE,
 }
 CREATE_TAG: Final[Refusals] = _WRITE
+CREATE_CATEGORY: Final[Refusals] = {
+    **_WRITE,
+    (400, "rest_term_invalid"): Refused(failure=FailureClass.BUSINESS, code="unknown_category"),  # its parent is gone
+}
 DELETE: Final[Refusals] = _REMOVE
 
 

@@ -34,6 +34,7 @@ class _Term:
     term_id: int
     name: str
     parent: int
+    slug: str = ""
 
 
 def _normalized_name(name: str) -> str:
@@ -63,12 +64,21 @@ class TermLookup:
 
     async def term_names_by_id(self, ids: Iterable[int]) -> dict[int, str] | CannotTell:
         """Return the names of those terms that exist. A subcategory is named by its path."""
+        found = await self._read_by_id(ids)
+        return self._failure or {term.term_id: self._category_path_text(term) for term in found}
+
+    async def slug_paths_by_id(self, ids: Iterable[int]) -> dict[int, str] | CannotTell:
+        """Return the slugs of those terms that exist, each after those of its ancestors."""
+        lineages = [self._term_with_ancestors(term) for term in await self._read_by_id(ids)]
+        return self._failure or {terms[-1].term_id: "/".join(term.slug for term in terms) for terms in lineages}
+
+    async def _read_by_id(self, ids: Iterable[int]) -> list[_Term]:
         wanted = sorted(set(ids))
         for start in range(0, len(wanted), PER_PAGE):
             await self._read_page({"include": ",".join(map(str, wanted[start : start + PER_PAGE]))})
         found = [self._terms[term_id] for term_id in wanted if term_id in self._terms]
         await self._read_ancestors(found)
-        return self._failure or {term.term_id: self._category_path_text(term) for term in found}
+        return found
 
     async def _read_tags(self, names: tuple[str, ...]) -> None:
         slugs = ",".join(re.sub(r"[\s,]+", "-", _normalized_name(name)) for name in names)
@@ -102,7 +112,7 @@ class TermLookup:
 
     async def _read_page(self, query: dict[str, str]) -> bool:
         """Collect one page of terms, and return whether more may follow."""
-        query = {**query, "orderby": "id", "context": "view", "_fields": "id,name,parent"}
+        query = {**query, "orderby": "id", "context": "view", "_fields": "id,name,parent,slug"}
         rows = self._failure or await self._list_page(self._taxonomy, query)
         if isinstance(rows, CannotTell):
             self._failure = rows
@@ -161,4 +171,5 @@ def _parse_term(row: JsonValue) -> _Term:
         integer_field(row, "id"),
         plain_text(text_field(row, "name")),
         integer_field(row, "parent") if "parent" in row else 0,
+        str(row.get("slug", "")),
     )

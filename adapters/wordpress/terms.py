@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterable, Mapping
 from functools import partial
 
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, integer_field, parse_object
 from adapters.wordpress._term_creation import TermCreation
 from adapters.wordpress.posts import error_code
-from adapters.wordpress.refusals import CREATE_TAG, classify_refusal
-from adapters.wordpress.rest import API, WordPressReader
+from adapters.wordpress.refusals import CREATE_TAG, Refusals, classify_refusal
+from adapters.wordpress.rest import API, WordPressReader, is_blocked_route
 from adapters.wordpress.term_lookup import TermLookup as TermLookup
 from adapters.wordpress.text_fields import escape_for_sanitizer, plain_text
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Lost, Unprepared, WriteOutcome
 from execution.core.request import Prepared
+from execution.ports._categories import PrimaryCategorySupport
 from execution.ports.terms import TermMatch, tag_receipt
 
 
@@ -43,6 +45,30 @@ class WordPressTerms:
             case _:
                 return self.create_tag(name)
 
+    async def may_create_categories(self) -> bool | CannotTell:
+        match await self._read.account():
+            case CannotTell() as failed:
+                return failed
+            case {"capabilities": {"manage_categories": True}}:
+                return True
+            case _:
+                return False
+
+    async def primary_category_support(self) -> PrimaryCategorySupport | CannotTell:
+        match await self._read.document("/wp-json/remit/v1/primary-category", {}):
+            case CannotTell() as failed if not is_blocked_route(failed):
+                return failed
+            case {"chosen_by": str(chosen_by)}:
+                return PrimaryCategorySupport(has_plugin=True, chosen_by=chosen_by)
+            case _:
+                return PrimaryCategorySupport(has_plugin=False)
+
+    async def category_labels(self, ids: Iterable[int]) -> Mapping[int, str] | CannotTell:
+        return await TermLookup(self._read.list_objects, "categories").term_names_by_id(ids)
+
+    async def category_slugs(self, ids: Iterable[int]) -> Mapping[int, str] | CannotTell:
+        return await TermLookup(self._read.list_objects, "categories").slug_paths_by_id(ids)
+
     def _prepare_creation(self, name: str, more: dict[str, str]) -> Prepared:
         fields = {"name": escape_for_sanitizer(plain_text(name)), **self._read.language, **more}
         body = json.dumps(fields, ensure_ascii=False).encode()
@@ -55,14 +81,15 @@ class WordPressTerms:
             tag = parse_object(reply.body)
             if plain_text(str(tag.get("name"))) == plain_text(name):
                 self._read.remember_tag(TermMatch(name=name, term_id=integer_field(tag, "id")))
-        return _classify_create_response(reply)
+        return classify_term_creation(reply, CREATE_TAG)
 
 
-def _classify_create_response(reply: Reply) -> WriteOutcome:
+def classify_term_creation(reply: Reply, refusals: Refusals) -> WriteOutcome:
+    """A term that already exists counts as created. The receipt's `resource_id` ends with its ID."""
     if reply.status == 201:
         return Landed(receipt=tag_receipt(integer_field(parse_object(reply.body), "id")))
     if error_code(reply.body, reply.status) != "term_exists":
-        return classify_refusal(reply, CREATE_TAG)
+        return classify_refusal(reply, refusals)
     match parse_object(reply.body):
         case {"data": {"term_id": int(term_id)}}:
             return Landed(receipt=tag_receipt(term_id))

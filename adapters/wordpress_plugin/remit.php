@@ -14,6 +14,7 @@
  *   search-fields.php        The REST field remit_seo.
  *   head.php                 The tags that no SEO plugin prints.
  *   redirects.php            The REST field remit_redirect.
+ *   primary-category.php     The REST field remit_primary_category.
  *   draft-slugs.php          A readable URL for a draft that a person publishes.
  */
 
@@ -37,6 +38,7 @@ require __DIR__ . '/includes/seo-plugins.php';
 require __DIR__ . '/includes/search-fields.php';
 require __DIR__ . '/includes/head.php';
 require __DIR__ . '/includes/redirects.php';
+require __DIR__ . '/includes/primary-category.php';
 require __DIR__ . '/includes/draft-slugs.php';
 
 register_deactivation_hook(__FILE__, 'Remit\hand_over_descriptions');

@@ -58,6 +58,8 @@ def draft_mismatch(saga: SagaState) -> str | None:
     terms = receipts.get("CHECK_TERMS")
     if plan["tags"] and (terms is None or terms["new_tags"]):
         return "it does not cover creating a tag"
+    if plan.get("create_categories") and (terms is None or "new_categories" in terms):
+        return "it does not cover creating a category"
     return None
 
 

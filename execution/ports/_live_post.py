@@ -10,7 +10,7 @@ from typing import Any, Final, Self
 
 from execution.ports._reads import BASE_PREFIX, BASE_VERSION
 
-_OMITTED_IF_EMPTY: Final = ("seo", "custom_fields", "added_fields")
+_OMITTED_IF_EMPTY: Final = ("seo", "custom_fields", "added_fields", "primary_category")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,6 +19,7 @@ class LivePost:
 
     version, raw_hash: as in the adapter's receipts. protected: the post has a password, which is never stored.
     categories, tags: names, in the order of their IDs. meta: only the custom fields that the operator allows.
+    primary_category_id: 0 if it has none, and None if the site cannot store one.
     seo: the search fields that the site exposes, by their keys in a proposal's `seo`.
     custom_fields: the allowed ACF values and term names, by key. added_fields: the same as the site stores them.
     footnotes: as the block editor stores them, in JSON. Three fields hold a sentence of Remit's own, or nothing:
@@ -56,6 +57,8 @@ class LivePost:
     content_unused: str = ""
     caution: str = ""
     seo: Mapping[str, Any] = field(default_factory=dict)
+    primary_category_id: int | None = None
+    primary_category: str = ""
 
     @property
     def base_version(self) -> str:
@@ -69,7 +72,10 @@ class LivePost:
 
     def _values(self) -> dict[str, Any]:
         """Leave out some empty fields, so that stored reads without them keep their names and hashes."""
-        return {name: value for name, value in asdict(self).items() if value or name not in _OMITTED_IF_EMPTY}
+        values = {name: value for name, value in asdict(self).items() if value or name not in _OMITTED_IF_EMPTY}
+        if self.primary_category_id is None:
+            del values["primary_category_id"]
+        return values
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> Self:

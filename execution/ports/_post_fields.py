@@ -13,6 +13,7 @@ from typing import Any, Final
 from urllib.parse import unquote, unquote_plus
 
 from execution.core.events import canonical
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import ACF, TERMS, comparable_value
 from execution.ports._live_post import LivePost
 from execution.ports._search import CANONICAL, KEYPHRASE, TITLE, seo_fields
@@ -55,6 +56,8 @@ def field_values(post: LivePost) -> dict[str, Any]:
     """Return the fields of a post that was read, as a request would write them."""
     values = {name: getattr(post, name) for name in (*TEXTS, *VISIBILITY, *SETTINGS)}
     values |= {"categories": post.category_ids, "tags": post.tag_ids, **post.added_fields}
+    if post.primary_category_id is not None:
+        values[PRIMARY_CATEGORY] = post.primary_category_id
     values |= {META + key: value for key, value in post.meta.items()}
     values |= seo_fields(post.seo)
     return values | ({FOOTNOTES: post.footnotes} if post.footnotes else {})

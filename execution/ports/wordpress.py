@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
+from execution.ports._categories import NewCategory
 from execution.ports._site_structure import SiteStructure
 from execution.ports.terms import SiteTerms
 
@@ -23,6 +24,7 @@ class Article:
     content: final HTML or block markup. slug: the public slug. categories, tags: names, which the adapter resolves.
     featured_media: the image's id in the media library.
     pending_tags: tags that a later step creates and attaches. They are not sent, and may be present or absent.
+    new_categories: further categories, which publishing creates. A draft does not have them.
     exact: empty terms and an empty image clear those of the post, and verification reports leftovers. Otherwise the
     post keeps what it has.
     default_categories: the ids that the site gives a post without categories; None if not known.
@@ -54,6 +56,7 @@ class Article:
     ignore_time: bool = False
     save_revision: bool = False
     raw_description: bool = False
+    new_categories: tuple[NewCategory, ...] = ()
 
     def writes(self, name: str) -> bool:
         """Return whether publishing the article writes this field."""

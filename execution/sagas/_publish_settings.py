@@ -37,6 +37,7 @@ class SiteRules:
     """The custom post types that agents may write, with their REST bases."""
     custom_fields: tuple[str, ...] = ()
     image_hosts: tuple[str, ...] = ()
+    create_categories: bool = False
 
     def __post_init__(self) -> None:
         if self.require - REQUIRABLE:

@@ -56,6 +56,7 @@ SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces", "revision", "search
 _NOT_COMPARED: Final = frozenset(
     {
         *SHOWN_SEPARATELY,
+        "new_categories",
         "new_tags",
         "settings",
         "authorized_until",
@@ -133,6 +134,7 @@ _NAMES: Final = {
     "excerpt": "excerpt",
     "meta_description": "meta description",
     "categories": "categories",
+    "new_categories": "creates category",
     "tags": "tags",
     "new_tags": "creates tag",
     "sources": "sources",

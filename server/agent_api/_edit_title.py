@@ -16,7 +16,7 @@ TEXT_CHARS_MAX: Final = 60
 CANDIDATES_MAX: Final = 20
 _TEXT_ARGUMENTS: Final = ("replacements", "prepend", "append", "content", "payload_ref")
 _TEXT_FIELDS: Final = ("title", "excerpt", "meta_description")
-_SHARED_FIELDS: Final = ("categories", "tags", "author", "status", "comment_status", "parent")
+_SHARED_FIELDS: Final = ("categories", "primary_category", "tags", "author", "status", "comment_status", "parent")
 _FIELDS: Final = (*_TEXT_FIELDS, *_SHARED_FIELDS, "slug", "featured_image", "date", "custom_fields", "seo")
 Swap = tuple[str, str]
 

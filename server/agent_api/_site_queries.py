@@ -41,7 +41,7 @@ from server.agent_api.results import CommandList, CommandStatus, Edit, ReadResul
 from server.configuration.settings import Settings
 
 _INTERNAL: Final = frozenset(
-    {BASE_VERSION, "version", "raw_hash", "category_ids", "tag_ids", "added_fields", "caution"}
+    {BASE_VERSION, "version", "raw_hash", "category_ids", "primary_category_id", "tag_ids", "added_fields", "caution"}
 )
 _HOW_TO_EDIT: Final = (
     "To change this post, send these arguments to `tool` with only what changes: `replacements` (each `old` is text of "

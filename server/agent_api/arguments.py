@@ -323,7 +323,8 @@ class ProposePublish(StrictArguments):
     seo: Annotated[Annotated[_Seo, _SEO_SCHEMA] | None, BeforeValidator(_given_seo)] = Field(
         default=None, description="Search fields."
     )
-    categories: Terms | None = Field(default=None, description='Existing names, e.g. ["Tea > Green"].')
+    categories: Terms | None = Field(default=None, description='Names, e.g. ["Tea > Green"].')
+    primary_category: Term | None = Field(default=None, description="One of them.")
     tags: Terms | None = Field(default=None, description="Names. May be new.")
     featured_image: (
         Annotated[str, BeforeValidator(_validate_image_source), AfterValidator(_require_stored_image)] | None

@@ -323,6 +323,8 @@ class SiteSection(TimeBoundedSection):
     """Add an editor's changes to a waiting draft to the approval request. If false, such changes open a review."""
     create_tags: bool = True
     """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
+    create_categories: bool = False
+    """Create missing categories when an approved article is published. If false, a proposal with one fails."""
     image_hosts: tuple[Annotated[str, AfterValidator(_validate_image_host)], ...] = ()
     """Hosts from which workers may download images: a name, `*.domain`, `*` or an origin such as `http://nas:8080`."""
     post_types: dict[str, str] = Field(default_factory=dict)

@@ -230,6 +230,7 @@ def _site_rules(site: SiteSection, least: RiskMinimum) -> SiteRules:
         least=least,
         verify_page=site.verify_page,
         create_tags=site.create_tags,
+        create_categories=site.create_categories,
         post_types=site.post_types,
         custom_fields=site.custom_fields,
         image_hosts=site.image_hosts,

@@ -19,6 +19,7 @@ from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
+from execution.ports._categories import NewCategory
 from execution.ports._custom_fields import proposed_added_fields
 from execution.ports._post_fields import VISIBILITY
 from execution.ports._search import seo_fields
@@ -44,6 +45,8 @@ RAW_DESCRIPTION: Final = "raw_description"
 """A key in the `Receipt.data` of CHECK_POST_FIELDS; see `Article.raw_description`."""
 SEARCH_STAMPS: Final = "search_stamps"
 """A key in the `Receipt.data` of CHECK_POST_FIELDS and of the draft. It holds the stamps of search fields as JSON."""
+NEW_CATEGORIES: Final = "new_categories"
+"""A key in the `Receipt.data` of CHECK_TERMS. It holds a JSON list with the fields of each `NewCategory`."""
 _GENERATION: Final = re.compile(r"#[a-z2-7]{16}")
 
 
@@ -99,6 +102,7 @@ class PublishParams:
     edit: also the base's `slug`, the `raw` HTML of a title or excerpt to write, further fields that it `writes` as they
     are, and how those are `shown` to the approver. If `post_id` names a part of the site, `post_type` is its kind.
     undoes: the command that this edit reverses. `edit` may then name further `guards`, and what `stays`.
+    create_categories: missing categories may be created.
     public_media_only: the agent may not see hidden posts, and so cannot use the files that are attached to them.
     """
 
@@ -164,6 +168,7 @@ class PublishParams:
     site_links: tuple[str, ...] = ()
     undoes: str = ""
     public_media_only: bool = False
+    create_categories: bool = False
 
     @property
     def makes_public(self) -> bool:
@@ -183,7 +188,7 @@ class PublishParams:
 
     def to_json(self) -> dict[str, Any]:
         """Return the parameters as JSON values, with their hash for operators and later steps."""
-        values = {name: value for name, value in frozen_json(self).items() if value or name != "undoes"}
+        values = {name: value for name, value in frozen_json(self).items() if value or name not in _OMITTED_IF_EMPTY}
         return {**values, "proposal_hash": self.proposal_hash}
 
     @classmethod
@@ -194,6 +199,8 @@ class PublishParams:
         return cls(**{**values, **frozen, "mode": PublishMode(values["mode"])})
 
 
+_OMITTED_IF_EMPTY: Final = ("undoes", "create_categories")
+"""The rollback of a plan is planned again and compared, so parameters that were frozen without these stay the same."""
 _TUPLES: Final = frozenset(
     {
         "removed",
@@ -254,13 +261,15 @@ async def article_of(ports: Ports, context: StepContext) -> Article:
     image, html = featured_item(context), with_pictures(await content_of(ports.artifacts, params), context)
     attached = context.receipts.get(ATTACH_TAGS)
     pending = () if attached is not None and REPLACES_VERSION in attached.data else new_tags(context)
+    missing = {name for each in _missing_categories(context) for name in each.listed_as}
     article = Article(
         title=escape_text(params.title) if params.exact else params.title,
         content=with_uploaded_images(html, _uploaded_images(context, params)),
         slug=params.slug,
         excerpt=escape_text(params.excerpt) if params.exact else params.excerpt,
         meta_description=params.meta_description,
-        categories=params.categories,
+        categories=tuple(name for name in params.categories if name not in missing),
+        new_categories=new_categories(context),
         tags=tuple(tag for tag in params.tags if tag not in pending),
         pending_tags=pending,
         featured_media=image.resource_id if image is not None else "",
@@ -351,6 +360,26 @@ def new_tags(context: StepContext) -> tuple[str, ...]:
     checked = context.receipts.get(TERMS)
     positions = "" if checked is None else str(checked.data["new_tags"])
     return tuple(context.params["tags"][int(position)] for position in positions.split(",") if position)
+
+
+def new_categories(context: StepContext) -> tuple[NewCategory, ...]:
+    """Return the categories that the pivot creates. An editor's choices in the draft replace the proposed ones."""
+    changed = context.revision.get("changed", ())
+    if "categories" in changed:
+        return ()
+    if "primary_category" in changed:
+        return tuple(replace(each, is_primary=False) for each in _missing_categories(context))
+    return _missing_categories(context)
+
+
+def _missing_categories(context: StepContext) -> tuple[NewCategory, ...]:
+    checked = context.receipts.get(TERMS)
+    if checked is None or NEW_CATEGORIES not in checked.data:
+        return ()
+    return tuple(
+        NewCategory(**each | {"path": tuple(each["path"]), "listed_as": tuple(each["listed_as"])})
+        for each in json.loads(str(checked.data[NEW_CATEGORIES]))
+    )
 
 
 def _uploaded_images(context: StepContext, params: PublishParams) -> dict[str, UploadedImage]:

@@ -20,6 +20,7 @@ from execution.ports._site_parts import MEDIA, TEXT_FIELD, UNSAVABLE, part_kind
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
+from execution.sagas.publishing._edits.categories import preview_categories
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
 from execution.sagas.publishing._gates.fields import FIELD_REFUSED, custom_field_findings
@@ -101,6 +102,10 @@ async def _preview(
         findings = (changed_finding(params),) if checked is None else await _post_findings(ports, frozen, content)
         if isinstance(findings, CannotTell):
             return findings
+        if not findings:
+            categories = await preview_categories(for_post_type(ports.wordpress[params.site], frozen), params)
+            findings = categories.findings
+            notes += categories.warnings
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
     hidden = (f"Invisible character: {each}" for each in params.hidden)
     ratings = rating_warnings(content, "" if "status" in params.named else base.content)

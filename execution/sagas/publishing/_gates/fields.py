@@ -16,6 +16,7 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.ports import Ports, WordPress
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import added_field_label
 from execution.ports._post_fields import META
 from execution.ports._site_structure import SiteEntry, SiteStructure
@@ -27,6 +28,7 @@ from execution.sagas.publishing._site.field_lookup import (
     require_read_result,
 )
 from execution.sagas.publishing._site.languages import choose_language, has_language
+from execution.sagas.publishing._site.primary_category import choose_primary, replaces_categories
 from execution.sagas.publishing._site.search.guard import concerns_search, record_target
 from execution.sagas.publishing._site.search.support import check_search_fields
 from execution.sagas.publishing._site.target import resolved_params, site_of
@@ -37,6 +39,7 @@ from execution.sagas.publishing.params import (
     PublishMode,
     PublishParams,
     proposed_seo,
+    resolved_site_fields,
     status_of,
 )
 from execution.text.timestamps import parse_instant
@@ -44,7 +47,7 @@ from execution.text.timestamps import parse_instant
 FIELD_REFUSED: Final = "field_refused"
 _TOP_LEVEL: Final = ("0", "/", "none")
 _PREVIOUS_CHARS_MAX: Final = 200
-_LABELS: Final = {"date_gmt": "date", "comment_status": "comments"}
+_LABELS: Final = {"date_gmt": "date", "comment_status": "comments", PRIMARY_CATEGORY: "primary category"}
 _SCHEMA_NAMES: Final = {"featured_image": "featured_media"}
 _OPTIONAL: Final = ("author", "parent", "comment_status", "excerpt", "categories", "tags", "featured_image")
 
@@ -120,6 +123,16 @@ class _FieldResolver:
         value = local.astimezone(UTC).replace(tzinfo=None).isoformat()
         self.put("date_gmt", value, text, f"{self.post.get('date_gmt')}Z")
 
+    async def resolve_primary(self, site: WordPress) -> None:
+        primary = await choose_primary(site.terms, self.params, self.post)
+        if primary is None:
+            return
+        self.values[PRIMARY_CATEGORY] = primary.term_id
+        is_kept = not self.post or (primary.term_id and primary.term_id == self.post.get(PRIMARY_CATEGORY))
+        self.shown[PRIMARY_CATEGORY] = primary.name if is_kept else f"{primary.name} (was: {primary.previous})"
+        if not replaces_categories(self.params):  # the draft needs them to show the URL, and the choice depends on them
+            self.values["categories"] = self.post["categories"]
+
     async def receipt(self, context: StepContext) -> Receipt:
         proposed = self.proposed
         if self.params.rest_base or "custom_fields" in proposed:
@@ -134,6 +147,7 @@ class _FieldResolver:
         language = await choose_language(self.site, self.structure, self.params, self.post, parent)
         if language is not None or "language" in proposed:
             self.shown["language"] = language.name if language else "not set, because the site reports no languages"
+        await self.resolve_primary(self.site.in_language(language.code) if language else self.site)
         data = {SITE_FIELDS: canonical(self.values), "shown": canonical(self.shown)}
         return Receipt(resource_id="fields", data={**data, "language": language.code if language else ""})
 
@@ -204,6 +218,8 @@ async def shown_settings(ports: Ports, context: StepContext) -> dict[str, Any]:
         for each in () if isinstance(languages, CannotTell) else languages:
             shown |= {"language": f"{each.name} (the site's default)"} if each.is_default else {}
     edited = context.revision.get("changed", ())  # an editor's value in the draft replaces the proposed one
+    if "categories" in edited and not resolved_site_fields(context).get(PRIMARY_CATEGORY):
+        shown.pop(PRIMARY_CATEGORY, None)  # it was to be one of the new categories
     labelled = {
         _LABELS.get(name, added_field_label(name) or name.replace(META, "custom field ", 1)): text
         for name, text in shown.items()

@@ -14,6 +14,7 @@ from execution.core.command import StepContext
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports.wordpress import Rendering
 from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.pictures import featured_item, library_label
@@ -27,6 +28,7 @@ from execution.sagas.publishing._site.altered_fields import unstored_finding
 from execution.sagas.publishing._site.consequences import consequences_of_write
 from execution.sagas.publishing._site.deleted_posts import found_no_trace
 from execution.sagas.publishing._site.links import gate_warnings
+from execution.sagas.publishing._site.new_categories import SLUG_NOTE, with_new_category_in_url
 from execution.sagas.publishing._site.target import rebased_version, resolved_params
 from execution.sagas.publishing._site.verification import rendering_changes, unstored_markup
 from execution.sagas.publishing._site.visibility import visibility_notes
@@ -49,6 +51,7 @@ from execution.sagas.publishing.params import (
     artifact_ref,
     base_content,
     content_of,
+    new_categories,
     new_tags,
     resolved_site_fields,
     status_of,
@@ -246,6 +249,8 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         "difference": list(seen.difference),
         **({"new_tags": list(new_tags(context))} if new_tags(context) else {}),
     }
+    if created := new_categories(context):
+        shown["new_categories"] = [each.label for each in created]
     if params.shared:
         post = await site_of(ports, context).field_values(post_id=target.post_id)
         if isinstance(post, CannotTell):
@@ -275,9 +280,12 @@ async def _with_site_rendering(
     rendering = await site.rendering(post_id=draft.resource_id)
     if isinstance(rendering, CannotTell):
         return rendering
-    permalink = await _expected_permalink_fields(ports, context, rendering)
+    completed = await with_new_category_in_url(site.terms, await article_of(ports, context), rendering)
+    permalink = await _expected_permalink_fields(ports, context, completed)
     if isinstance(permalink, CannotTell):
         return permalink
+    if completed is not rendering:
+        permalink["url_note"] = f"{permalink.get('url_note', '')} {SLUG_NOTE}".strip()
     withdrawn = params.shared and params.mode is PublishMode.REPUBLISH  # the post may hold text that Remit never wrote
     unknown = (
         changed or withdrawn or params.mode is PublishMode.TAKE_OVER or params.base_edited or rebased_version(context)
@@ -327,12 +335,14 @@ async def _expected_permalink_fields(
     # A page's path consists of slugs, so a number in it is not the page's ID.
     searched = draft.permalink.partition("?")[2] if params.post_type == "page" else draft.permalink
     has_id = re.search(rf"(?<![\d.:]){draft_receipt(context).resource_id}(?!\d)", searched)
-    keeps_path = draft.dated or (params.edit and "categories" not in params.named) or params.post_type != "post"
+    sets_primary = PRIMARY_CATEGORY in fields
+    keeps_categories = params.edit is not None and "categories" not in params.named and not sets_primary
+    keeps_path = draft.dated or keeps_categories or params.post_type != "post"
     if params.post_id is not None and (has_id or (keeps_path and not moves)):
         existing = await site_of(ports, context).rendering(post_id=params.post_id)
         if isinstance(existing, CannotTell):
             return existing
-        if _changes_category_in_url(params, draft, existing):
+        if not keeps_categories and _changes_category_in_url(draft, existing, sets_primary=sets_primary):
             return {
                 "url": live_url(_expected_url(existing, params), params.url),
                 "url_note": "This URL will change, because it contains the post's current category.",
@@ -345,11 +355,9 @@ async def _expected_permalink_fields(
     }
 
 
-def _changes_category_in_url(params: PublishParams, draft: Rendering, existing: Rendering) -> bool:
-    """Whether the post gets the draft's categories, and their permalinks differ in more than dates and IDs."""
-    if params.edit is not None and "categories" not in params.named:
-        return False
-    if set(draft.categories) == set(existing.categories):
+def _changes_category_in_url(draft: Rendering, existing: Rendering, *, sets_primary: bool) -> bool:
+    """Whether the draft has other categories than the post, and their permalinks differ in more than dates and IDs."""
+    if set(draft.categories) == set(existing.categories) and not sets_primary:
         return False
     return re.sub(r"\d", "", draft.permalink) != re.sub(r"\d", "", existing.permalink)
 
@@ -382,6 +390,8 @@ async def _describe_replaced_post(ports: Ports, context: StepContext, post_id: s
 async def _fields_written_by_edit(ports: Ports, context: StepContext) -> set[str]:
     article = await article_of(ports, context)
     described = context.params["edit"].get("writes", {}).keys() - set(context.revision.get("changed", ()))
+    if PRIMARY_CATEGORY in (context.params.get("fields") or ()):
+        described |= {"categories"} - set(context.revision.get("changed", ()))  # written again as they are
     names = (*(article.only or ()), *(article.fields.keys() - described))
     return {name.replace("featured_media", "featured_image") for name in names}
 

@@ -19,7 +19,13 @@ PASSAGES_MAX: Final = 10
 PASSAGE_CHARS_MAX: Final = 300
 CONTEXT_CHARS: Final = 30
 LINES_MAX: Final = 2_000
-_LABELS: Final = {"featured_media": "featured image", "date_gmt": "date", FOOTNOTES: "footnotes", **LABELS}
+_LABELS: Final = {
+    "featured_media": "featured image",
+    "date_gmt": "date",
+    "primary_category": "primary category",
+    FOOTNOTES: "footnotes",
+    **LABELS,
+}
 
 
 def read_of(stored: bytes) -> LivePost:

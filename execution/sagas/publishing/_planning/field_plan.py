@@ -10,7 +10,7 @@ from execution.ports._search import DEFAULTS, seo_object
 from execution.proposal import IntakeRefused
 from execution.text.timestamps import InvalidTimestamp, format_in_zone, parse_instant, zone_named
 
-NAMES: Final = ("author", "date", "parent", "comment_status", "custom_fields", "language")
+NAMES: Final = ("author", "date", "parent", "comment_status", "custom_fields", "language", "primary_category")
 _DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _LOCAL_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?")
 

@@ -166,6 +166,7 @@ def _plan_whole_article(
         verify_page=rules.verify_page,
         take_over=bool(arguments.get("take_over")),
         create_tags=rules.create_tags,
+        create_categories=rules.create_categories and bool(_list_argument(arguments, "categories")),
         site_links=site_links(content.decode(), _base_html(proposal), rules.url or rules.system, slug),
         **_type_and_fields(arguments, previous, rules),
         only_if_deleted=previous.live and proposal.version == previous.version,
@@ -331,6 +332,8 @@ def _post_type(arguments: Mapping[str, Any], previous: PreviousVersion, allowed:
     for name in ("categories", "tags"):
         if chosen == "page" and _list_argument(arguments, name):
             raise IntakeRefused("page_has_no_terms", field=name)
+    if chosen == "page" and arguments.get("primary_category"):
+        raise IntakeRefused("page_has_no_terms", field="primary_category")
     return chosen
 
 

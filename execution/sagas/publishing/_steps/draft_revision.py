@@ -20,6 +20,7 @@ from typing import Any, Final
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._post_fields import VISIBILITY, changed_fields
 from execution.ports._search import DEFAULTS
 from execution.sagas.publishing._content.pictures import library_label
@@ -47,7 +48,11 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     search_stamps = recorded_stamps(context, DRAFT)
     values = {**values, **await current_values(site, draft.resource_id, search_stamps)}
     stamps = json.loads(str(draft.data["stamps"])) | search_stamps
-    unreadable = {*DEFAULTS, *REPORTED} - values.keys()  # a plugin was deactivated, which is no editor's change
+    unreadable = {
+        PRIMARY_CATEGORY,
+        *DEFAULTS,
+        *REPORTED,
+    } - values.keys()  # a plugin was deactivated, which is no editor's change
     changed = tuple(name for name in changed_fields(values, stamps) if name not in unreadable)
     if not changed:
         return {}
@@ -66,6 +71,9 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         revision["tags"] = list(dict.fromkeys((*post.tags, *new_tags(context))))
     if "categories" in changed:
         revision["categories"] = list(post.categories)
+    if PRIMARY_CATEGORY in changed:
+        names = dict(zip(values["categories"], post.categories, strict=False))
+        revision[PRIMARY_CATEGORY] = names.get(values[PRIMARY_CATEGORY], "none")
     if "content" in changed:
         revision["content_ref"] = artifact_ref(hashlib.sha256(values["content"].encode()).hexdigest())
         revision["attached"] = [values["content"]]
@@ -101,6 +109,8 @@ def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     values = dict(revision.get("values", {}))
     shown = {name: revision[name] for name in ("content_ref", "categories", "tags") if name in revision}
     shown |= {name: unescape(values.pop(name)) for name in ("title", "excerpt") if name in values}
+    if PRIMARY_CATEGORY in revision:
+        values[PRIMARY_CATEGORY] = revision[PRIMARY_CATEGORY]  # its name in place of its ID
     if "meta_description" in values:
         shown["meta_description"] = values.pop("meta_description")
     if "featured_media" in values:

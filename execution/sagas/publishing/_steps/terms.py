@@ -6,18 +6,21 @@ ones to the post. Steps with nothing to do write nothing.
 
 Tags are created this late because they are public and shared between posts. No unapproved name becomes visible, a
 rejected proposal leaves nothing to delete, and the approved request contains no ID that is unknown at approval.
+
+CHECK_TERMS also records which categories are new. The pivot itself creates those, because its URL can contain one.
 """
 
 from __future__ import annotations
 
 import html
-from dataclasses import replace
+from dataclasses import asdict, replace
 from difflib import SequenceMatcher
 from itertools import accumulate
 from typing import Final
 
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding, CheckGate, LookupContract, StepDefinition
+from execution.core.events import canonical
 from execution.core.outcomes import (
     REPLACES_VERSION,
     VERSION_SET_BY,
@@ -32,16 +35,24 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import ResendPolicy
 from execution.ports import Article, Ports
+from execution.ports._categories import PRIMARY_CATEGORY, NewCategory
 from execution.ports._site_extras import TranslatesTags
 from execution.ports._site_parts import STAMPS
-from execution.ports.terms import TermMatch, tag_receipt
+from execution.ports.terms import SiteTerms, TermMatch, tag_receipt
 from execution.sagas.publishing._planning.plan import COUNTS
+from execution.sagas.publishing._site.new_categories import NAME_CHARS_MAX, CategoryRefused, categories_to_create
 from execution.sagas.publishing._steps.finishing import finishing_step
 from execution.sagas.publishing._steps.wordpress import BY_ID, DRAFT, PUBLISH, SYSTEM, publication_receipt, site_of
-from execution.sagas.publishing.params import ATTACH_TAGS, CHECK_FIELDS, TERMS, PublishParams, article_of, new_tags
+from execution.sagas.publishing.params import (
+    ATTACH_TAGS,
+    CHECK_FIELDS,
+    NEW_CATEGORIES,
+    TERMS,
+    PublishParams,
+    article_of,
+    new_tags,
+)
 
-NAME_CHARS_MAX: Final = 200
-"""The size of WordPress's column for term names, which holds HTML."""
 CANDIDATES_SHOWN_MAX: Final = 5
 EXISTING_CHARS_MAX: Final = 240
 _NOT_NEEDED: Final = Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
@@ -55,17 +66,35 @@ _BY_NAME: Final = LookupContract(
 
 async def _check_terms(ports: Ports, context: StepContext) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
     params = PublishParams.of(context.params)
-    categories = await site_of(ports, context).terms.find("categories", params.categories)
+    categories = await check_categories(site_of(ports, context).terms, params)
     if isinstance(categories, CannotTell):
         return categories
+    created, findings = categories
     tags = await site_of(ports, context).terms.find("tags", params.tags)
     if isinstance(tags, CannotTell):
         return tags
     new = [position for position, tag in enumerate(tags) if tag.term_id is None]
-    findings = [_category_finding(match, params.site) for match in categories if match.term_id is None]
     findings += filter(None, (_tag_finding(params.tags[position], params) for position in new))
     data = {"new_tags": ",".join(map(str, new)), VERSION_SET_BY: ATTACH_TAGS if new else None}
+    if created:
+        data[NEW_CATEGORIES] = canonical(list(map(asdict, created)))
     return tuple(findings) or Receipt(resource_id="terms", data=data)
+
+
+async def check_categories(
+    terms: SiteTerms, params: PublishParams
+) -> tuple[list[NewCategory], list[CheckFinding]] | CannotTell:
+    """Return the categories to create, and the problems with any. Raises Unprepared."""
+    matches = await terms.find("categories", params.categories)
+    if isinstance(matches, CannotTell):
+        return matches
+    unmatched = [match for match in matches if match.term_id is None]
+    if refused := [match for match in unmatched if match.candidates or not params.create_categories]:
+        return [], [_category_finding(match, params.site) for match in refused]
+    try:
+        return await categories_to_create(terms, params, [match.name for match in unmatched]), []
+    except CategoryRefused as error:
+        return [], [error.finding]
 
 
 def _category_finding(match: TermMatch, site: str) -> CheckFinding:
@@ -73,7 +102,7 @@ def _category_finding(match: TermMatch, site: str) -> CheckFinding:
         paths = " or ".join(f'"{path}"' for path in match.candidates[:CANDIDATES_SHOWN_MAX])
         detail = f'Site "{site}" has several categories named "{match.name}". Use {paths}.'
         return CheckFinding(code="ambiguous_category", where="categories", detail=detail)
-    fix = "Create it in WordPress or remove it from categories."
+    fix = "Remove it from categories, or ask the user to create it or to set the site's create_categories."
     detail = f'Category "{match.name}" does not exist on site "{site}". {fix}'
     return CheckFinding(code="unknown_category", where="categories", detail=detail + _list_existing_categories(match))
 
@@ -178,6 +207,9 @@ async def _prepare_attach_tags(ports: Ports, context: StepContext) -> Prepared:
     """Write the terms but not the text or status, so this request can never publish anything."""
     post, article = publication_receipt(context), await _with_all_tags(ports, context)
     site = site_of(ports, context)
+    if article.new_categories:  # the pivot has written them, and this request would lack the new ones
+        fields = {name: value for name, value in article.fields.items() if name != PRIMARY_CATEGORY}
+        article = replace(article, categories=(), fields=fields)
     if not _may_be_new(context):
         article = replace(article, categories=(), tags=())  # never sent, so preparing it must not need the site
     elif site.key_strategy == "plugin":  # only the plugin takes the version as a precondition

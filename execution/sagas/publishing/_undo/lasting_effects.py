@@ -9,7 +9,7 @@ from execution.sagas.publishing._steps.mail import NOTIFY
 from execution.sagas.publishing._steps.monitoring import REGISTER
 from execution.sagas.publishing._steps.records import RECORD
 from execution.sagas.publishing._steps.webhook import SEND
-from execution.sagas.publishing.params import TERMS, PublishParams
+from execution.sagas.publishing.params import NEW_CATEGORIES, TERMS, PublishParams
 
 
 def lasting_effects(original: SagaState, params: PublishParams) -> list[str]:
@@ -20,6 +20,8 @@ def lasting_effects(original: SagaState, params: PublishParams) -> list[str]:
         effects.append(f"The email to {lists} cannot be recalled.")
     if _was_attempted(original, SEND):
         effects.append(f"The call of the webhook {params.webhook} cannot be recalled.")
+    if NEW_CATEGORIES in receipt_of(original, TERMS).data:
+        effects.append("New categories stay on the site.")
     if params.edit and "status" not in params.named:
         return effects
     if receipt_of(original, PUBLISH).data.get("status") == "publish":

@@ -46,6 +46,8 @@ class ArticleUndo:
             return UndoOutlook(kind="undoable", note="An undo cannot recall notifications, or copies in feeds.")
         if CUSTOMIZED in params.get("warnings", ()):
             return UndoOutlook(kind="undoable", note="The text is restored in the copy of the theme's version.")
+        if params.get("create_categories"):
+            return UndoOutlook(kind="undoable", note="New categories, tags and uploaded pictures stay on the site.")
         leaves = params.get("pictures") or (params["tags"] and params["create_tags"])
         return UndoOutlook(kind="undoable", note="New tags and uploaded pictures stay on the site." if leaves else "")
 
