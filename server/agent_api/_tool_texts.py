@@ -72,7 +72,7 @@ QUERY: Final = ToolText(
     name=QUERY_TOOL,
     title="Read the site or get the status of a proposal",
     description=(
-        "Find and read posts, pages, the footer and menus on the live site.\n"
+        "Find and read the live site's posts, pages, footer and menus.\n"
         'Read a post: {"post": "https://example.org/plum-jam/"}\n'
         'Find posts and proposals: {"search": "plum jam"}\n'
         'List what exists: {"read": "categories"}\n'

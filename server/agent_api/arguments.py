@@ -158,10 +158,10 @@ Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
 CommandId = Annotated[str, Field(pattern=r"^cmd" + _ULID)]
 Preview = Annotated[bool, Field(description="Dry run. Records nothing.")]
-RepeatOf = Annotated[CommandId | None, Field(description="Finished command to run again. Never for a retry.")]
+RepeatOf = Annotated[CommandId | None, Field(description="Finished command to run again. Not a retry.")]
 WaitSeconds = Annotated[
     int,
-    Field(ge=0, le=WAIT_S_MAX, description="Seconds to wait for a result."),
+    Field(ge=0, le=WAIT_S_MAX, description="Wait for a result."),
 ]
 
 
@@ -250,7 +250,7 @@ _PlainObject = Annotated[dict[str, Any], AfterValidator(_require_plain_json), _F
 _JsonLd = Annotated[_PlainObject, BeforeValidator(_list_as_graph)]
 MoreEdits = Annotated[
     Annotated[tuple[Annotated[dict[str, Any], _FREE_OBJECT], ...], Field(strict=False, max_length=50)] | None,
-    Field(description="More edits like this, for one approval."),
+    Field(description="More such edits, one approval."),
 ]
 Undo = Annotated[CommandId | None, Field(description="ID to reverse or withdraw. Send it alone.")]
 
@@ -296,7 +296,7 @@ class ProposePublish(StrictArguments):
     content: Annotated[str, AfterValidator(_reject_nul)] | None = Field(
         default=None,
         min_length=1,
-        description="Full text, without the title. Images: ![alt](media:ID or URL). Default max 256 KiB.",
+        description="Full text, no title. Images: ![alt](media:ID or URL). Default max 256 KiB.",
     )
     payload_ref: Annotated[str, Field(max_length=200, pattern=r"^artifact://[a-z0-9][a-z0-9./_-]*$")] | None = Field(
         default=None, description="Content as artifact://sha256/HASH."
@@ -314,7 +314,7 @@ class ProposePublish(StrictArguments):
     )
     slug: Annotated[str, Field(max_length=200), AfterValidator(_validate_slug)] | None = Field(
         default=None,
-        description="End of the URL, like plum-jam-2.",
+        description="URL's end, like plum-jam-2.",
     )
     excerpt: Annotated[str, AfterValidator(_validate_excerpt)] | None = Field(
         default=None, max_length=1_000, description="Teaser, plain text."
@@ -324,7 +324,7 @@ class ProposePublish(StrictArguments):
         default=None, description="Search fields."
     )
     categories: Terms | None = Field(default=None, description='Names, e.g. ["Tea > Green"].')
-    primary_category: Term | None = Field(default=None, description="One of them.")
+    primary_category: Reference | None = Field(default=None, description="One of them.")
     tags: Terms | None = Field(default=None, description="Names. May be new.")
     featured_image: (
         Annotated[str, BeforeValidator(_validate_image_source), AfterValidator(_require_stored_image)] | None
@@ -372,10 +372,10 @@ class QueryCommandStatus(StrictArguments):
     request_id: str | None = Field(default=None, description="Instead of command_id.")
     detail: Literal["concise", "detailed"] = Field(
         default="concise",
-        description="detailed: all steps; without an ID, your token's names and limits.",
+        description="detailed: all steps; with no ID, your names and limits.",
     )
     cursor: Annotated[str, Field(max_length=35, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
-        default=None, description="Next page. Repeat the other arguments."
+        default=None, description="Next page. Repeat the rest."
     )
     wait_seconds: int = Field(default=0, ge=0, le=WAIT_S_MAX, description="Wait for a change.")
     until: Literal["done"] | None = Field(default=None, description="Wait through the approval, up to 30 s.")
@@ -383,7 +383,7 @@ class QueryCommandStatus(StrictArguments):
     article_id: Segment | None = Field(default=None, description="Its latest status and next_version.")
     object_id: Link | None = Field(default=None, description="Likewise, for any object.")
     site: Segment | None = Field(default=None, description="Only this site, service or place.")
-    for_edit: bool = Field(default=False, description="With an ID: adds `edit` for the next version.")
+    for_edit: bool = Field(default=False, description="With an ID: adds `edit`.")
     unfinished: bool = Field(default=False, description="Only what is waiting or running.")
     search: Link | None = Field(default=None, description="Find by words or URL.")
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(

@@ -148,7 +148,6 @@ class CommandDiscovery:
                     requires=requires,
                     post_types=list(site.post_types) or None,
                     custom_fields=list(site.custom_fields) or None,
-                    creates_categories=site.create_categories or None,
                 )
 
     async def newest_of_objects(self, query: QueryCommandStatus, capability: Capability) -> list[Command]:

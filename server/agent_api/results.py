@@ -237,7 +237,6 @@ class SiteInfo(ResultModel):
     timezone: str | None = None
     requires: list[str]
     post_types: list[str] | None = None
-    creates_categories: bool | None = None
     custom_fields: list[str] | None = None
 
 
