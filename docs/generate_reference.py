@@ -42,6 +42,8 @@ INTENT_TABLES: dict[type[BaseModel], str] = {
     declared.Declaration: "Intents",
     declared.ArgumentTable: "Arguments",
     declared.SystemTable: "Systems",
+    declared.TokenTable: "Token requests",
+    declared.JwtTable: "Signed assertions",
     declared.StepTable: "Steps",
     declared.WriteTable: "Writes",
     declared.CallTable: "Calls",

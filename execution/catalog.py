@@ -233,6 +233,8 @@ class CatalogEntry:
     undo: UndoSupport | None = None
     runs_each_time: bool = False
     """Whether a plan may make a finished call again without `repeat_of`."""
+    takes_pictures: bool = False
+    """One of its arguments is an uploaded picture, so a token for it may upload."""
     is_harmless: bool = False
     """Running it twice does no harm, so no other command with the same values can keep it from running."""
     repeats: RepeatSupport | None = None

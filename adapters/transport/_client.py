@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import math
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextvars import ContextVar
 from http.cookiejar import CookieJar
 from typing import Final
 
@@ -21,6 +23,7 @@ from adapters.transport.responses import NoReply, Reply, retry_after_s
 
 _STREAM: Final = "remit.stream"
 _HEADERS: Final = "remit.headers"
+_IS_SENDING: Final = ContextVar("remit.is_sending", default=False)
 _STREAM_ERRORS: Final = (httpcore.ProtocolError, httpcore.TimeoutException, httpcore.NetworkError, OSError)
 
 
@@ -69,7 +72,7 @@ async def send(request: httpx.Request, stream: BorrowedStream, body_bytes_max: i
     request.extensions[_STREAM] = stream
     body = bytearray()
     try:
-        async with contextlib.aclosing(await _CLIENT.send(request, stream=True)) as response:
+        async with contextlib.aclosing(await _start(request)) as response:
             async for part in response.aiter_raw():  # httpx's own decompression has no size limit
                 body += part
                 if len(body) > body_bytes_max:
@@ -94,7 +97,7 @@ async def stream_lines(request: httpx.Request, stream: BorrowedStream, line_byte
     """Yield an empty line when a response with status 200 begins, and then its lines. Any failure ends them."""
     request.extensions[_STREAM] = stream
     with contextlib.suppress(*_STREAM_ERRORS):
-        async with contextlib.aclosing(await _CLIENT.send(request, stream=True)) as response:
+        async with contextlib.aclosing(await _start(request)) as response:
             if response.status_code != 200:
                 return
             yield b""
@@ -105,6 +108,15 @@ async def stream_lines(request: httpx.Request, stream: BorrowedStream, line_byte
                     yield line
                 if len(unfinished) > line_bytes_max:
                     return
+
+
+async def _start(request: httpx.Request) -> httpx.Response:
+    """httpx logs each URL, which can hold a token. A program that embeds Remit may not have silenced that logger."""
+    outer = _IS_SENDING.set(True)
+    try:
+        return await _CLIENT.send(request, stream=True)
+    finally:
+        _IS_SENDING.reset(outer)
 
 
 class _OpenStreamTransport(httpx.AsyncBaseTransport):
@@ -145,3 +157,4 @@ _CLIENT: Final = httpx.AsyncClient(
     trust_env=False,
     timeout=None,  # noqa: S113 (callers limit the time of the whole exchange)
 )
+logging.getLogger("httpx").addFilter(lambda record: not _IS_SENDING.get())

@@ -11,7 +11,9 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-_EXPLAINS: Final = re.compile(r".*(error|message|reason|detail).*|msg|cause|code|param|title|status|state", re.I)
+_EXPLAINS: Final = re.compile(
+    r".*(error|message|reason|detail).*|(err_?)?(msg|code)|errno|cause|param|title|status|state", re.I
+)
 _MEMBERS_MAX: Final = 50
 _DEPTH_MAX: Final = 4
 

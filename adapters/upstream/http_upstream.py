@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Final
-from urllib.parse import unquote, urljoin, urlsplit
+from urllib.parse import unquote, urlencode, urljoin, urlsplit
 
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import NetworkSettings
@@ -21,7 +21,7 @@ from adapters.upstream.calls import (
     explain_redirect,
 )
 from adapters.upstream.responses import CallResponse
-from execution.core.outcomes import FailureClass, Unprepared, WriteOutcome
+from execution.core.outcomes import FailureClass, Refused, Unprepared, WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 
@@ -78,35 +78,55 @@ class HttpUpstream:
         return moved.path.removeprefix(base.path) + (f"?{moved.query}" if moved.query else "")
 
 
-class HttpExchange:
-    """The `RequestSender` for a real system."""
+async def _no_query() -> Mapping[str, str]:
+    return {}
 
-    def __init__(self, url: str, credentials: Credentials, network: NetworkSettings, *, plain_http: bool) -> None:
+
+class HttpExchange:
+    """The `RequestSender` for a real system.
+
+    query: returns the parameters that every request carries, such as a token.
+    is_token_refused: whether a response says that a fetched token is no longer valid, and that nothing was done.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        credentials: Credentials,
+        network: NetworkSettings,
+        *,
+        plain_http: bool,
+        query: Callable[[], Awaitable[Mapping[str, str]]] = _no_query,
+        is_token_refused: Callable[[Reply], bool] = lambda reply: False,
+    ) -> None:
         self._system = HttpSystem(
             url, bounds=Bounds(), headers={}, read_s=_READ_S_MAX, plain_http=plain_http, network=network
         )
         self._credentials = credentials
+        self._query = query
+        self._is_token_refused = is_token_refused
+        self._refusals_in_a_row = 0
 
     async def read(self, request: DeclaredRequest) -> Reply | NoReply:
-        headers = await self._merged_request_headers(request)
-        try:
-            async with asyncio.timeout(request.timeout_s):
-                reply = await self._system.read(request.method, request.target, request.body, headers)
-        except TimeoutError:
-            return NoReply(code="no_answer_in_time")
-        self._credentials.note_status(reply.status)
+        reply = await self._read_once(request)
+        if self._has_refused_token(reply):
+            reply = await self._read_once(request)
+            self._has_refused_token(reply)
         return reply
 
     async def write(self, request: DeclaredRequest, judge: Callable[[Reply], WriteOutcome]) -> Prepared:
         def classify_and_note_status(reply: Reply) -> WriteOutcome:
-            self._credentials.note_status(reply.status)
-            return judge(reply)
+            if not self._has_refused_token(reply):
+                return judge(reply)
+            # A token can end early, as when another program has fetched one. Only a second refusal needs a person.
+            code = "connection_expired" if self._refusals_in_a_row == 1 else "not_authenticated"
+            return Refused(failure=FailureClass.TRANSIENT, code=code)
 
         headers = await self._merged_request_headers(request)
         content_type = headers.pop("content-type", "")
         return self._system.write(
             request.method,
-            request.target,
+            await self._target_with_query(request),
             request.body,
             judge=classify_and_note_status,
             content_type=content_type,
@@ -115,6 +135,34 @@ class HttpExchange:
 
     async def aclose(self) -> None:
         await self._system.aclose()
+
+    async def _read_once(self, request: DeclaredRequest) -> Reply | NoReply:
+        headers = await self._merged_request_headers(request)
+        target = await self._target_with_query(request)
+        try:
+            async with asyncio.timeout(request.timeout_s):
+                return await self._system.read(request.method, target, request.body, headers)
+        except TimeoutError:
+            return NoReply(code="no_answer_in_time")
+
+    def _has_refused_token(self, reply: Reply | NoReply) -> bool:
+        """Tell the credentials about a response, so that they discard a token that it refuses."""
+        if isinstance(reply, NoReply) or not self._is_token_refused(reply):
+            self._credentials.note_status(reply.status)
+            self._refusals_in_a_row = 0
+            return False
+        self._credentials.note_status(401)
+        self._refusals_in_a_row += 1
+        return True
+
+    async def _target_with_query(self, request: DeclaredRequest) -> str:
+        """The system's parameters replace a request's own, because a link to the next page can repeat an old token."""
+        shared = await self._query()
+        if not shared:
+            return request.target
+        path, _, query = request.target.partition("?")
+        own = [each for each in query.split("&") if each and unquote(each.partition("=")[0]) not in shared]
+        return f"{path}?{'&'.join([*own, urlencode(shared)])}"
 
     async def _merged_request_headers(self, request: DeclaredRequest) -> dict[str, str]:
         """A request can override its system's headers. Its body's default type does not."""

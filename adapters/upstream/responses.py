@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from adapters.transport.responses import Reply, rate_limit_reset_s
 from adapters.upstream import graphql
+from adapters.upstream.error_shapes import has_error_code
 from adapters.upstream.excerpts import explanation_in
 
 RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
@@ -95,7 +96,7 @@ class CallResponse:
             return self._problem_without_json()
         body = self.body if isinstance(self.body, dict) else {}
         failed = body.get("error") or body.get("errors") or body.get("ok") is False or body.get("success") is False
-        return "error_in_response" if failed else None
+        return "error_in_response" if failed or has_error_code(body) else None
 
     @property
     def failure_explanation(self) -> str:

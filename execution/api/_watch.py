@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
+from execution.api._media import MediaArguments
 from execution.api.model import Check, Compensation, Context, Intent
 from execution.api.redaction import contains_secret, never_saved
 from execution.core._calls.readings import Reading, Readings
@@ -97,12 +98,14 @@ class WatchedIntent(Intent):
     """An intent that reads its objects, or declares an inverse. `undo_checks` are the preconditions of its undo.
 
     undoes_as_shown: its undo writes back what a read returned, and that read may have altered it.
+    media: its arguments that are pictures or HTML.
     """
 
     watch: Watch | None = None
     inverse: Inverse | None = None
     undo_checks: Sequence[Check] = ()
     undoes_as_shown: bool = False
+    media: MediaArguments | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,3 +114,8 @@ class UndoContext(Context[Any, Any]):
 
     before: Readings
     calls: tuple[int, ...]
+
+
+def media_of(intent: Intent) -> MediaArguments | None:
+    """Return the intent's arguments that are pictures or HTML, if it has any."""
+    return intent.media if isinstance(intent, WatchedIntent) else None

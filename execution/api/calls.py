@@ -34,6 +34,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
 from execution.core._calls.undo import KEY_UNAVAILABLE
+from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT
 from execution.core._plans.same_finding import is_same_result
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
@@ -248,6 +249,8 @@ class BoundIntent:
             accepted_at_ms=context.accepted_at_ms,
             expected_version=context.expected_version,
             is_resend=context.unproven > 0,
+            sent_digests=context.attempt_digests,
+            artifacts=ports.artifacts,
         )
 
     async def prepare(
@@ -320,6 +323,8 @@ class BoundIntent:
     ) -> LookupResult:
         assert operation.lookup is not None
         ctx = await self.context(name, ports, context)
+        if isinstance(operation, Step) and operation.lookup_needs_result and name not in ctx.results:
+            return CannotTell(code=LOOKUP_NEEDS_RESULT, hopeless=True)
         # A timeout cannot stop the action's thread, which may still write. This is tested before the lookup, because
         # the thread could write and end just after the lookup has read.
         was_action_running = is_running(_call_label("action", ctx))

@@ -14,7 +14,8 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from execution import catalog
 from execution.api import planning
-from execution.api._watch import WatchedIntent
+from execution.api._media import MEDIA
+from execution.api._watch import WatchedIntent, media_of
 from execution.api._watched_calls import WatchedBinding
 from execution.api.calls import LAG_S, BoundIntent, Hooks, require_values
 from execution.api.clients import Clients
@@ -27,7 +28,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.readings import STATE_UNCLEAR
 from execution.core._calls.refusals import REFUSALS
-from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
@@ -45,6 +46,7 @@ _MESSAGES: Final = {
     },
     "accepted_not_visible": "The system accepted the write, but the lookup does not find it. Check that lookup.",
     "idempotency_key_expired": "The response was lost, and the idempotency key is too old for a safe resend.",
+    LOOKUP_NEEDS_RESULT: "The response was lost, and without its ID the system cannot be asked about the write.",
     "resend_blocked": "The response was lost, and a check now fails, so the request was not sent again.",
     "pending_without_lookup": "The action returned Pending, but the step has no lookup to follow the work.",
     "probe_failed": "The system still seems to be down, so the write is held back.",
@@ -80,6 +82,7 @@ def compile_intent(
     *older, current = (replace(each, approval_ttl_s=approval_ttl_s, deadline_s=deadline_s) for each in definitions)
     policies = {name: planning.policy_hash(place) for name, place in places.items()}
     messages = {check.name: check.message for each in versions for check in each.checks if check.message}
+    media = media_of(intent)
     return catalog.CatalogEntry(
         name=current.intent,
         operation=intent.name,
@@ -94,6 +97,7 @@ def compile_intent(
         grant=intent.name,
         runs_each_time=intent.is_harmless,
         is_harmless=intent.is_harmless,
+        takes_pictures=media is not None and bool(media.pictures),
         places=places,
         tool=IntentTool(
             description=intent.summary,
@@ -182,7 +186,9 @@ def _compile_action(
     binding: BoundIntent, name: str, system: str, operation: Step | Compensation, checks: Sequence[Check]
 ) -> saga.Action[Ports]:
     observable = operation.lookup is not None
-    probe = None if observable or operation.idempotent else operation.probe
+    needs_result = isinstance(operation, Step) and operation.lookup_needs_result
+    finds_lost_write = observable and not needs_result
+    probe = None if finds_lost_write or operation.idempotent else operation.probe
     lag_s = LAG_S if operation.lag_s is None else operation.lag_s
     contract = saga.LookupContract(
         strength="eventual" if lag_s else "strong",
@@ -197,9 +203,10 @@ def _compile_action(
         forward=partial(binding.prepare, name, operation, checks),
         observe=partial(binding.lookup, name, operation) if observable else None,
         lookup=contract if observable else None,
-        looks_first=observable,
+        looks_first=finds_lost_write,
         unverified=not observable,
-        rechecked=observable,
+        rechecked=finds_lost_write,
+        trusts_refusals=needs_result,
         repeat=_resend_policy(operation),
         key_lifetime_s=operation.key_lifetime_s,
         probe=None if probe is None else partial(binding.probe, name, probe),
@@ -222,7 +229,7 @@ def _docstring_summary(function: object) -> str:
 
 
 def _subject_from_plan(params: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: params[name] for name in (*_SHOWN, nested.PLAN_KEY) if name in params}
+    return {name: params[name] for name in (*_SHOWN, nested.PLAN_KEY, MEDIA) if name in params}
 
 
 def _result_json(result: Result) -> dict[str, Any]:

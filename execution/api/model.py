@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
-from typing import Any, Final, Generic, Literal, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar, get_args
 
 from pydantic import BaseModel, GetCoreSchemaHandler
 
@@ -19,6 +19,9 @@ from execution.core.events import canonical
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Receipt, Unprepared
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
+
+if TYPE_CHECKING:
+    from execution.ports.artifacts import Artifacts
 
 ArgsT = TypeVar("ArgsT")
 ClientT = TypeVar("ClientT")
@@ -185,6 +188,8 @@ class Context(Generic[ArgsT, ClientT]):
         expected_version: The version that an operator rebased on or, in a compensation, that its step left.
         failed_sagas: The names of the nested sagas that the command continues without.
         is_resend: Whether an earlier attempt of this step may have taken effect or still be running.
+        artifacts: Remit's store of files, such as uploaded pictures.
+        sent_digests: The `request_digest` of each earlier attempt of this step.
     """
 
     args: ArgsT
@@ -201,6 +206,8 @@ class Context(Generic[ArgsT, ClientT]):
     expected_version: str | None = None
     failed_sagas: frozenset[str] = frozenset()
     is_resend: bool = False
+    sent_digests: tuple[str, ...] = ()
+    artifacts: Artifacts | None = field(default=None, repr=False)
 
 
 Function = Callable[[Context[Any, Any]], object]
@@ -299,6 +306,8 @@ class Step(Operation):
         manual: What an operator should check if the outcome is unknown.
         harmless: Its effect may happen twice, and may stay if the command fails, as with a cache purge. It is resent
             after a lost response and needs no compensation. An intent with only such steps runs for each request.
+        lookup_needs_result: The lookup follows the ID that the action returned, in `ctx.results[ctx.step]`, as for a
+            job. It runs only after a response, so an operator decides about a lost one unless the step is idempotent.
 
     Raises:
         DefinitionError: The options contradict each other.
@@ -316,6 +325,7 @@ class Step(Operation):
     summary: str = ""
     manual: str = ""
     harmless: bool = False
+    lookup_needs_result: bool = False
 
     def __post_init__(self) -> None:
         if self.harmless:

@@ -15,6 +15,7 @@ from pydantic.fields import FieldInfo
 
 from capabilities.identifiers import is_segment
 from execution.api._titles import default_title
+from execution.api._watch import media_of
 from execution.api.model import REVISION, Intent, Saga, Step, secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, Plan, PreviousVersion
@@ -73,6 +74,9 @@ def object_ids(name: str) -> set[str]:
 def build_proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     """Build the proposal. Defaults are left out, so that adding an optional argument keeps old fingerprints."""
     fields = intent.arguments.model_fields
+    files: dict[str, bytes] = {}
+    if media := media_of(intent):
+        args, files = media.extract_files(args)
     with _refuse_on_user_error(intent):
         given = {name for name, info in fields.items() if getattr(args, name) != _stable_default(info)}
         arguments = _dump_arguments(args, given)
@@ -100,6 +104,7 @@ def build_proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
         version=version,
         arguments=arguments,
         content=content,
+        files=files,
         content_media_type="application/json",
         member_order=_lost_order(arguments, _dump_arguments(stored, given)),
     )
@@ -147,6 +152,8 @@ def plan_intent(
         field = intent.object_version or REVISION
         detail = f'"{proposed.object_id}" was already {intent.past} with {field} {previous.version}. Tell the user.'
         raise IntakeRefused("already_done", field=field, actual=previous.version, detail=detail)
+    if media := media_of(intent):
+        proposed = media.with_hashes(proposed)
     args = _reload_arguments(intent, proposed.arguments)
     with _refuse_on_user_error(intent):
         target = _target_id(intent, proposed.site, args)
@@ -167,7 +174,8 @@ def plan_intent(
     _reload_arguments(
         intent, _dump_arguments(args, set(intent.arguments.model_fields))
     )  # as a worker will, with the defaults
-    return Plan(params=params, resources=(locked_resource(params),), target=target, erasable=intent.erasable)
+    plan = Plan(params=params, resources=(locked_resource(params),), target=target, erasable=intent.erasable)
+    return media.add_to_plan(plan, proposed) if media else plan
 
 
 def _planned_steps(

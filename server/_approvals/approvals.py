@@ -180,8 +180,11 @@ async def _load_screen(
         return PlanApprovalScreen(
             approval=approval, subject=subject, proposed=proposed, live=live, saga=saga, group=plan
         )
-    screen_class = CustomApprovalScreen if "arguments" in subject else ApprovalScreen
-    return screen_class(approval=approval, subject=subject, proposed=proposed, live=live, saga=saga)
+    if "arguments" not in subject:
+        return ApprovalScreen(approval=approval, subject=subject, proposed=proposed, live=live, saga=saga)
+    call = CustomApprovalScreen(approval=approval, subject=subject, proposed=proposed, live=live, saga=saga)
+    articles = [*call.html_arguments(), *[await referenced_text(installation, ref) for ref in call.articles_read()]]
+    return replace(call, proposed="<hr>".join(articles)) if articles else call
 
 
 async def _is_high_risk(installation: Installation, saga: SagaState) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from execution.api._media import BY_HASH, MEDIA
 from execution.core._calls.attachments import AGENT_REASON
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
@@ -617,6 +618,24 @@ class CustomApprovalScreen(RequestScreen):
         is_wrapped = wrapped_tool_name(self.saga.root.command_type) and arguments.keys() == {"arguments"}
         return arguments["arguments"] if is_wrapped else arguments
 
+    def pictures(self) -> tuple[ShownPicture, ...]:
+        """Return the pictures among the arguments."""
+        names = self.subject.get(MEDIA, {}).get("pictures", ())
+        given = {name: source for name in names if (source := self.arguments.get(name))}
+        return tuple(
+            ShownPicture(source=source, url="", alt=name, sha256=source.removeprefix(BY_HASH), use="as an argument")
+            for name, source in given.items()
+        )
+
+    def html_arguments(self) -> list[str]:
+        """Return the values of the arguments that are declared as HTML."""
+        names = self.subject.get(MEDIA, {}).get("html", ())
+        return [str(html) for name in names if (html := self.arguments.get(name))]
+
+    def articles_read(self) -> list[str]:
+        """Return the references of the HTML that checks have read."""
+        return [each.article_ref for each in self._previews() if each.article_ref]
+
     def missing_diff_note(self) -> str:
         """See `missing_diff_note`."""
         own = [each for each in self._previews() if has_only_own_fields(each.stored())]
@@ -628,6 +647,8 @@ class CustomApprovalScreen(RequestScreen):
 
     def needs_individual_approval(self) -> bool:
         if self.cautions() or self.held_after or self.removes_much_text():
+            return True
+        if self.proposed or self.pictures():  # only its own page shows them
             return True
         return sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
 
@@ -641,7 +662,7 @@ class CustomApprovalScreen(RequestScreen):
         return [*argument_blocks(self.arguments), *others]
 
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
-        return _fact_rows(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas"})
+        return _fact_rows(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas", MEDIA})
 
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}

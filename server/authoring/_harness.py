@@ -25,7 +25,7 @@ from execution.audit.report import AuditScope
 from execution.catalog import Catalog, Place
 from execution.core._calls.attachments import unsealed_saga
 from execution.core.command import SagaState, parse_receipt
-from execution.core.outcomes import FailureClass, LookupResult, Unprepared, WriteOutcome
+from execution.core.outcomes import LookupResult, WriteOutcome
 from execution.core.request import Prepared
 from execution.core.states import Blocker, CommandKind, EffectClass, Verdict
 from execution.engine.observer import Observer
@@ -41,6 +41,7 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
+from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
 
 _TEST: Final = "test"
@@ -128,7 +129,7 @@ class Harness:
         self._env = Worker(
             store=self.store,
             catalog=Catalog([self._compiled]),
-            ports=Ports(artifacts=_NoArtifacts(), intents={self._compiled.name: self._clients}),
+            ports=Ports(artifacts=StoredArtifacts(self.store), intents={self._compiled.name: self._clients}),
             clock=self.clock,
             ids=self._ids,
             chance=SystemJitter(),
@@ -283,11 +284,6 @@ class _SkippingClock(SystemClock):
 
     def boot_s(self) -> float:
         return super().boot_s() + self._skipped_s
-
-
-class _NoArtifacts:
-    async def get(self, ref: str) -> bytes:
-        raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
 
 
 class _Crash(BaseException):

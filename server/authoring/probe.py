@@ -89,6 +89,12 @@ class ObservedWrite:
         return isinstance(self.operation, Step) and self.operation.harmless and len(self.responses) > 1
 
     @property
+    def finds_lost_write(self) -> bool:
+        """Whether it has a lookup that works without the write's response."""
+        needs_result = isinstance(self.operation, Step) and self.operation.lookup_needs_result
+        return self.operation.lookup is not None and not needs_result
+
+    @property
     def has_unknown_outcome(self) -> bool:
         """Whether one of the system's own responses left the outcome unknown."""
         return any(isinstance(response, Lost) for response in self.responses)
@@ -150,6 +156,8 @@ class FaultProbe(Hooks):
         write = self.writes[ctx.step]
         write.read, step = read, write.undoes
         found = write.record(await read())
+        if not (write.finds_lost_write or isinstance(found, Present) or write.missed or write.visible_by_s):
+            write.visible_by_s = asyncio.get_running_loop().time() + write.lag_s  # its job needs real time
         if isinstance(found, Present) and not write.receipts and not write.has_unknown_outcome:
             # A compensation is rightly done if its step never happened, or another compensation removed the object.
             write.found_unwritten |= step is None or (bool(step.receipts) and not isinstance(await step.look(), Absent))
@@ -191,7 +199,7 @@ class FaultProbe(Hooks):
 async def _send_and_record(write: ObservedWrite, send: Callable[[], Awaitable[WriteOutcome]]) -> WriteOutcome:
     write.responses.append(Lost(code="no_answer_in_time"))  # stays if a timeout cancels the call
     response = write.responses[-1] = await send()
-    if isinstance(response, Landed) and write.operation.lookup and not write.missed:
+    if isinstance(response, Landed) and write.finds_lost_write and not write.missed:
         write.visible_by_s = asyncio.get_running_loop().time() + write.lag_s
     if write.undoes:
         write.undoes.visible_by_s = None

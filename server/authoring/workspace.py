@@ -172,7 +172,7 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
     steps, warnings = [], [] if places else [f"No settings were checked. They belong in [intent.{intent.name}.PLACE]."]
     for name, write, effect in _writes_of_intent(intent):
         lookup, idempotent = write.operation.lookup is not None, write.operation.idempotent
-        recovery = "resend" if idempotent else "look it up" if lookup else "operator review"
+        recovery = "resend" if idempotent else "look it up" if write.finds_lost_write else "operator review"
         steps.append({"name": name, "effect": effect, "verified": lookup, "after_lost_response": recovery})
         if not lookup and not getattr(write.operation, "harmless", False):
             warnings.append(f'"{name}" has no lookup, so Remit cannot verify or audit it.')

@@ -26,7 +26,7 @@ from _remit import import_path as _import_path
 from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import cache_until_changed
-from capabilities.keyfile import read_secret
+from capabilities.keyfile import read_private_file, read_secret
 from server.configuration import _isolation, _known_homes
 from server.configuration.connectors import with_connectors
 from server.configuration.listeners import ConfigSection
@@ -284,7 +284,10 @@ class Config:
             raise ConfigError(where, f"the {key} is missing or set twice", fix)
         if variable is not None:
             return _secret_from_environment(where, f"{key}_env", variable)
-        return _secret_from_file(where, f"{key}_file", self.path(file or ""))
+        path = self.path(file or "")
+        if section.startswith("intent.") and (document := _key_document(path)):
+            return ConfigSecret(document)
+        return _secret_from_file(where, f"{key}_file", path)
 
 
 def find_home(option: Path | None) -> Path:
@@ -543,6 +546,16 @@ def _secret_from_environment(where: str, key: str, variable: str) -> ConfigSecre
             f"{where}, {key}", f"the variable {variable} is not set", f"Export {variable}, or use a file."
         )
     return ConfigSecret(value)
+
+
+def _key_document(path: Path) -> str | None:
+    """Return a private key in PEM or a service account in JSON. Vendors hand these out as files of several lines."""
+    try:
+        text = files.decode(read_private_file(path, bytes_max=SECRET_BYTES_MAX), path).strip()
+    except (KeyFileError, files.FileError):
+        return None  # reading it as a single line explains the problem
+    is_document = text.startswith(("{", "-----BEGIN ")) and text.endswith(("}", "-----"))
+    return text if is_document and "PRIVATE KEY-----" in text else None
 
 
 def _secret_from_file(where: str, key: str, path: Path) -> ConfigSecret:

@@ -6,7 +6,7 @@ The picture is only stored in the journal. It reaches a site with a proposal tha
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Final
@@ -14,7 +14,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from capabilities.details import GrantAction
+from capabilities.details import GrantAction, grant_action_named
 from capabilities.scope import find_detail
 from capabilities.token import Capability, Claims
 from execution.admission._uploads import MIB, Uploader, accept_upload, check_before_body
@@ -53,6 +53,8 @@ class PictureUploads:
     store: Store
     clock: Clock
     settings: Callable[[], Settings]
+    grants: Collection[str] = ()
+    """The intents, besides publishing, that take a picture."""
 
     async def respond(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
         """Store the picture of an authenticated request. Raises HttpRefused."""
@@ -86,8 +88,10 @@ class PictureUploads:
         return json_response(201, stored)
 
     def _uploader(self, claims: Claims) -> Uploader:
-        if find_detail(claims.details, GrantAction.PUBLISH) is None:
-            raise IntakeRefused("upload_not_granted", detail="Only a token that may publish can upload pictures.")
+        uses = (GrantAction.PUBLISH, *map(grant_action_named, self.grants))
+        if not any(find_detail(claims.details, each) for each in uses):
+            detail = "Only a token that may publish, or use a tool that takes a picture, can upload pictures."
+            raise IntakeRefused("upload_not_granted", detail=detail)
         settings = self.settings()
         own_mib, setting = _own_quota(settings, claims.client_id)
         return Uploader(

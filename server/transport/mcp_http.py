@@ -82,8 +82,13 @@ def build_mcp_app(tools: GatewayTools, config: Config, health: HealthEndpoints, 
     published = ResourceMetadata.of(config) if config.settings.token_endpoint.enabled else None
     guard = RequestGuard(security)
     bots = BotRequests(config)
+    intents = tools.reads.catalog.intents.values() if tools.reads else ()
     uploads = PictureUploads(
-        gateway=tools.gateway, store=health.store, clock=health.clock, settings=bots.current_settings
+        gateway=tools.gateway,
+        store=health.store,
+        clock=health.clock,
+        settings=bots.current_settings,
+        grants={each.grant for each in intents if each.takes_pictures},
     )
     return McpRequestGuard(protocol, tools.gateway, section.path, guard, health, published, bots=bots, uploads=uploads)
 

@@ -15,6 +15,8 @@ DIFF_FIELD: Final = "remit_diff"
 """The diff for the approver."""
 FORMER_DIFF_FIELD: Final = "remit_former_diff"
 """The digest of the same diff as releases up to 0.7.0 drew it. An approval of that one also counts."""
+ARTICLE_FIELD: Final = "remit_article"
+"""The reference of the stored HTML that the check has read."""
 DELETED_FIELD: Final = "remit_deleted"
 """A masked copy of the object that the call deletes, compressed."""
 WARNING_FIELD: Final = "remit_warning"
@@ -88,6 +90,7 @@ class PreviewData:
     # What the approver sees
     title: str | None = _stored_as(TITLE_FIELD)
     diff: str | None = _stored_as(DIFF_FIELD)
+    article_ref: str | None = _stored_as(ARTICLE_FIELD)
     warning: str | None = _stored_as(WARNING_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)

@@ -30,8 +30,12 @@ STATE_CHANGED: Final = "state_changed"
 """The code of a lookup that finds the objects neither as the approver saw them nor as the write would leave them."""
 STATE_NOT_RECORDED: Final = "state_not_recorded"
 """The code of a lookup that has no earlier reading, or no present one, to compare."""
-INCONCLUSIVE_READINGS: Final = frozenset({STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED, WRITE_NOT_SHOWN})
-"""The codes of lookups that have read the objects, and leave the decision to an operator."""
+LOOKUP_NEEDS_RESULT: Final = "lookup_needs_result"
+"""The lookup follows an ID from the write's response, which was lost."""
+INCONCLUSIVE_READINGS: Final = frozenset(
+    {STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED, WRITE_NOT_SHOWN, LOOKUP_NEEDS_RESULT}
+)
+"""The codes of lookups that have read all that they can, and leave the decision to an operator."""
 NOTHING_CHANGED: Final = "nothing_changed"
 """Why Remit closed the review of a restored plan that still needs its approval."""
 _READ_UNCHANGED: Final = "read_unchanged"

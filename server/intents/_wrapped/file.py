@@ -67,7 +67,7 @@ UNVERSIONED_KEYS: Final = (
     "shown_by_parent",
     "preconditions",
 )
-_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", *UNVERSIONED_KEYS)
+_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", *UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
 
 
@@ -305,7 +305,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
     own = {
         **_without_directory(head),
         "summary": table["description"].strip() or f"Call {name}.",
-        "arguments": dict.fromkeys(properties if isinstance(properties, dict) else (), "json?"),
+        "arguments": _argument_types(table, properties if isinstance(properties, dict) else ()),
     }
     call = {"name": STEP, **({"system": head["name"]} if head["name"] in head["systems"] else {})}
     call |= {"arguments": "${args}"} if "tool" in table else {}
@@ -341,6 +341,16 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         connection=history.text_digest("\n".join(toml_lines(head, sort=True))),
         used=validate_declaration(declaration.model_copy(update={"key": roots})),
     )
+
+
+def _argument_types(table: Mapping[str, Any], names: Collection[str]) -> dict[str, str]:
+    """The input schema validates the values. `types` only marks the arguments that the page shows in their own way."""
+    types = table.get("types", {})
+    is_valid = isinstance(types, dict) and all(each in ("picture", "html") for each in types.values())
+    require(is_valid, "types", "is invalid", 'Write, for example, types = { cover = "picture", content = "html" }.')
+    for name in types:
+        require(name in names, "types", f'the tool has no argument "{name}"', suggest_spelling(name, names))
+    return {name: f"{types.get(name, 'json')}?" for name in names}
 
 
 def _pairs(table: Mapping[str, Any], declaration: Declaration) -> tuple[PairTable, ...]:

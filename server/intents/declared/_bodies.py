@@ -14,6 +14,8 @@ from server.intents.declared.schema import FILE_KEYS, CallTable
 
 OPTIONAL_JSON: Final = "${not_null(args.body, `{}`)}"
 """The template of a JSON body that an agent may leave out."""
+ASCII_JSON: Final = "$ascii_json"
+"""With this key in a scope, JSON escapes other characters, as it did up to 0.8.0."""
 _BINARY: Final = "application/octet-stream"
 _Part = tuple[str | None, bytes, str | None]
 """A part's file name, content and content type."""
@@ -26,10 +28,16 @@ def json_body(call: CallTable, scope: Scope) -> Any:
     return render_templates(call.json_body, scope)
 
 
+def encode_json(value: Any, scope: Scope) -> bytes:
+    """Return UTF-8, because some systems store an escape as it is. A lone surrogate can only be sent escaped."""
+    text = json.dumps(value, separators=(",", ":"), allow_nan=False, ensure_ascii=ASCII_JSON in scope)
+    return text.encode(errors="backslashreplace")
+
+
 def encode_body(call: CallTable, scope: Scope) -> tuple[str, bytes] | None:
     """Return the default content type and the body, or None if the call has no such body. Raises BadValue."""
     if call.multipart is not None or call.files is not None:
-        fields = [(name, _field_part(name, value)) for name, value in _rendered_values(call.multipart, scope)]
+        fields = [(name, _field_part(name, value, scope)) for name, value in _rendered_values(call.multipart, scope)]
         return _encode_multipart(
             fields + [(name, _file_part(name, value)) for name, value in _rendered_values(call.files, scope)]
         )
@@ -54,9 +62,9 @@ def _rendered_values(templates: Mapping[str, Any] | None, scope: Scope) -> Itera
         yield from ((name, each) for each in (value if isinstance(value, list) else [value]))
 
 
-def _field_part(name: str, value: object) -> _Part:
+def _field_part(name: str, value: object, scope: Scope) -> _Part:
     if isinstance(value, dict | list):
-        return None, json.dumps(value, separators=(",", ":")).encode(), "application/json"
+        return None, encode_json(value, scope), "application/json"
     return None, b"" if value is None else as_text(value, f"multipart.{name}").encode(), None
 
 

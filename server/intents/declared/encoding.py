@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, unquote, urlencode
 
-from server.intents.declared._bodies import encode_body, json_body
+from server.intents.declared._bodies import encode_body, encode_json, json_body
 from server.intents.declared.expressions import (
     BadValue,
     Expression,
@@ -26,6 +25,7 @@ from server.intents.declared.schema import ArgumentTable, CallTable, SystemTable
 
 TARGET_CHARS_MAX: Final = 64_000
 """Leaves room for the base URL within the HTTP client's limit of 65,536."""
+_URL_START: Final = re.compile(r"https?://[^/\s]", re.IGNORECASE)
 
 
 def build_request(call: CallTable, system: SystemTable, scope: Scope) -> DeclaredRequest:
@@ -41,10 +41,24 @@ def build_request(call: CallTable, system: SystemTable, scope: Scope) -> Declare
         body = _urlencode(render_templates(call.form, scope)).encode()
     elif call.json_body is not None:
         headers["content-type"] = "application/json"
-        body = json.dumps(json_body(call, scope), separators=(",", ":"), allow_nan=False).encode()
+        body = encode_json(json_body(call, scope), scope)
     elif encoded := encode_body(call, scope):
         headers["content-type"], body = encoded
     return DeclaredRequest(method, target, headers | render_headers(call.headers, scope), body)
+
+
+def render_url(template: str, scope: Scope) -> str:
+    """Fill in a system's URL. Only a secret in its query is encoded, because other values can be parts of the URL."""
+    url = ""
+    for part in split_template(template):
+        if isinstance(part, str):
+            url += part
+            continue
+        text = as_text(part.value(scope), part.source)
+        is_parameter = "?" in url and url.endswith("=")
+        is_secret = any(root == "secrets" for root, *_ in part.references())
+        url += quote(text, safe="%") if is_parameter and is_secret else text
+    return url
 
 
 def check_url_length(call: CallTable, scope: Scope) -> None:
@@ -75,16 +89,28 @@ def render_headers(templates: Mapping[str, str], scope: Scope) -> dict[str, str]
 def path_segment(text: str, source: str, system: SystemTable) -> str:
     """Encode a value for a path. Many servers decode `%2F` before routing, and some ignore what follows a `;`."""
     expression = Expression(source)
+    if expression.function == "encode_url" and _URL_START.match(text):
+        return _url_as_segment(text, source)
     if expression.function == "encode_slashes" and {root for root, *_ in expression.references()} == {"args"}:
         text = decode_slashes(text)
     pieces = [piece.partition(";")[0] for piece in re.split(r"[/\\]", text)]
     slashes = system.encoded_slashes or expression.allows_slashes
     if {"", ".", ".."}.intersection(pieces) or (len(pieces) > 1 and not slashes):
-        name = re.sub(r"^(with|encode)_slashes\(([^,]*).*\)$", r"\2", source)
+        name = re.sub(r"^(with_slashes|encode_slashes|encode_url)\(([^,]*).*\)$", r"\2", source)
         reason = f'{name} is part of a URL path, so it cannot be empty, "." or ".."'
         reason += ", or have such a segment" if slashes else ", or contain a slash"
+        if _URL_START.match(text):
+            reason += ". To allow a URL there, the intent's file must use encode_url()"
         raise BadValue("unsafe_value", reason)
     return quote(text, safe="")
+
+
+def _url_as_segment(url: str, source: str) -> str:
+    """A URL has empty segments. It must still not be able to climb out of its place if a server decodes it."""
+    pieces = {piece.partition(";")[0] for piece in re.split(r"[/\\?#]", unquote(unquote(url)))}
+    if not pieces.isdisjoint({".", ".."}):
+        raise BadValue("unsafe_value", f'{source} is part of a URL path, so it cannot have a segment "." or ".."')
+    return quote(url, safe="")
 
 
 def names_top_folder(call: CallTable, part: Expression, text: str) -> bool:

@@ -85,6 +85,11 @@ class _ExpressionFunctions(StateFunctions, UndoFunctions):
         """Only marks the value; see `Expression.allows_slashes`."""
         return value
 
+    @signature({"types": ["string"]})
+    def _func_encode_url(self, url: str) -> str:
+        """Only marks the value; see `encoding.path_segment`."""
+        return url
+
     @signature({"types": [], "variadic": True})
     def _func_encode_slashes(self, value: object, *reserved: object) -> object:
         """Like `with_slashes`, but refuse a value whose first two segments match a pattern such as `*/members`."""

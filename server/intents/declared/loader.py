@@ -25,6 +25,7 @@ from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
 from server.intents.declared._current import current_check
 from server.intents.declared._inverse import DeclaredInverse
+from server.intents.declared._media import media_arguments
 from server.intents.declared._watch import DeclaredWatch
 from server.intents.declared.expressions import BadValue, condition_holds, render_text
 from server.intents.declared.messages import MESSAGES
@@ -166,6 +167,7 @@ def _build_intent(
             older=tuple(older),
             watch=DeclaredWatch(declaration) if _needs_readings(declaration) else None,
             inverse=None if declaration.undo is None else DeclaredInverse(declaration),
+            media=media_arguments(declaration, is_wrapped=models is not None),
             undo_checks=list(_schema_check(declaration, until=None)),
         )
 
@@ -215,6 +217,7 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             summary=step.summary or step.request or f"call the tool {step.tool}",
             manual=step.manual,
             harmless=step.harmless,
+            lookup_needs_result=bool(step.results_in_lookup),
         )
 
 

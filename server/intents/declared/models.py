@@ -26,6 +26,7 @@ from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
 from server.intents.declared._bodies import check_body
 from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._media import PICTURE_HINT, with_sample_files
 from server.intents.declared.encoding import (
     check_nothing_vanishes,
     check_url_length,
@@ -41,7 +42,6 @@ from server.intents.declared.expressions import (
     as_text,
     condition_holds,
     nested_strings,
-    render_text,
     root_names,
     split_template,
     to_json_number,
@@ -53,6 +53,7 @@ from server.intents.declared.schema import (
     Declaration,
     InvalidDeclaration,
     SystemTable,
+    WriteTable,
     require,
     suggest_spelling,
 )
@@ -69,6 +70,8 @@ _OPTIONS: Final = {
     "boolean": set(),
     "object": {"fields"},
     "json": {"json_schema"},
+    "picture": set(),
+    "html": {"pattern", "min", "max"},
 }
 
 
@@ -102,7 +105,8 @@ def try_requests(declaration: Declaration, scope: Scope) -> None:
     """Raise BadValue if an argument cannot be used where a call puts it."""
     for call, system, step in declaration.calls():
         if step is None or step.when is None or condition_holds(step.when, scope):
-            _try_arguments(call, declaration.systems[system], scope)
+            known = with_sample_files(declaration, scope) if isinstance(call, WriteTable) else scope
+            _try_arguments(call, declaration.systems[system], known)
             if call is step:
                 check_nothing_vanishes(call, declaration.arguments, scope)
 
@@ -155,6 +159,9 @@ def _model_field(key: str, name: str, argument: ArgumentTable) -> tuple[Any, Any
     base, is_list = argument.type.removesuffix("?").removesuffix("[]"), "[]" in argument.type
     fix = f'{suggest_spelling(base, _OPTIONS)} Append "[]" for a list, then "?" if it is optional.'
     require(base in _OPTIONS, key, f'unknown type "{argument.type}"', fix)
+    if base in ("picture", "html"):
+        is_top_level = key == f"arguments.{name}" and not is_list
+        require(is_top_level, key, f"the type {base} cannot be nested or listed", "Give each its own argument.")
     allowed = {"type", "description", "default", *_OPTIONS[base], *(("min_items", "max_items") if is_list else ())}
     for option in sorted(argument.model_fields_set):
         require(
@@ -173,7 +180,10 @@ def _model_field(key: str, name: str, argument: ArgumentTable) -> tuple[Any, Any
         default = _validate_value(f"{key}.default", kind, argument.default)
     elif argument.type.endswith("?"):
         kind, default = kind | None, None
-    return kind, Field(default, alias=name, description=argument.description)
+    description = argument.description
+    if base == "picture":
+        description = f"{description or ''} {PICTURE_HINT}".strip()
+    return kind, Field(default, alias=name, description=description)
 
 
 def _validate_value(key: str, kind: Any, value: object) -> Any:
@@ -257,14 +267,30 @@ def settings_scope(declaration: Declaration, settings: BaseModel | None) -> Scop
 
 
 def _check_urls(declaration: Declaration, scope: Scope) -> None:
-    apis = {system for call, system, _ in declaration.calls() if call.request}
     for name, system in declaration.systems.items():
-        is_hosted_mcp, fix = system.url and name not in apis, "For an API, set query on each request."
-        require(is_hosted_mcp or not system.query, f"systems.{name}.query", "is only for an MCP server's url", fix)
-        for key, url in (("url", system.url), ("oauth.token_url", system.oauth.token_url if system.oauth else None)):
-            if url and root_names(url) <= set(scope):
-                is_mcp, rendered = key == "url" and bool(is_hosted_mcp), render_text(url, scope)
-                check_url(f"systems.{name}.{key}", rendered, plain_http=system.plain_http, allow_query=is_mcp)
+        urls = {
+            "url": system.url,
+            "oauth.token_url": system.oauth and system.oauth.token_url,
+            "token.url": system.token and system.token.url,
+        }
+        for key, template in urls.items():
+            if isinstance(template, str) and (url := _known_part_of_url(template, scope)):
+                check_url(f"systems.{name}.{key}", url, plain_http=system.plain_http, allow_query=key == "url")
+
+
+def _known_part_of_url(template: str, scope: Scope) -> str:
+    """Return the URL with a stand-in for each secret, or an empty string if its host is not known without them."""
+    url = ""
+    for part in split_template(template):
+        if isinstance(part, str):
+            url += part
+        elif {root for root, *_ in part.references()} <= set(scope):
+            url += as_text(part.value(scope), part.source)
+        elif re.match(r"[^/]*//[^/?]*[/?]", url):
+            url += "x"
+        else:
+            return ""
+    return url
 
 
 def check_url(key: str, url: str, *, plain_http: bool, allow_query: bool = False) -> None:
@@ -279,7 +305,7 @@ def check_url(key: str, url: str, *, plain_http: bool, allow_query: bool = False
         valid,
         key,
         "is not a valid URL",
-        "Use https://HOST[:PORT][/PATH], without a login. Only an MCP server's URL may have a query.",
+        "Use https://HOST[:PORT][/PATH], without a login. Only a system's url may have a query.",
     )
     secure = split.scheme == "https" or split.hostname in LOOPBACK or plain_http
     require(secure, key, "is not encrypted", "Use https://, or set plain_http = true for the system.")

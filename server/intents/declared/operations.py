@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
@@ -27,7 +27,9 @@ from execution.core.outcomes import (
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
+from server.intents.declared._bodies import ASCII_JSON
 from server.intents.declared._jobs import ACCEPTED_FIELD, JobProgress, JobRules, starts_job
+from server.intents.declared._media import stored_article, with_files
 from server.intents.declared._probes import is_up
 from server.intents.declared._undo_nulls import with_earlier_nulls
 from server.intents.declared.expressions import (
@@ -85,7 +87,7 @@ class DeclaredOperation:
             "lookup": self.lookup if write.lookup else None,
             "idempotent": write.is_idempotent,
             "key_lifetime_s": self._limit_or_default("key_lifetime_s", math.inf if needs_no_key else KEY_LIFETIME_S),
-            "probe": None if write.lookup or write.is_idempotent else self.probe,
+            "probe": None if self._finds_lost_write() or write.is_idempotent else self.probe,
             "lag_s": self._limit_or_default("lag_s", LAG_S),
             "timeout_s": self._limit_or_default("timeout_s", TIMEOUT_S),
             "retry": RetryPolicy(attempts_max=self._attempts()),
@@ -93,7 +95,8 @@ class DeclaredOperation:
         }
 
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
-        write, scope = self.write, self._template_variables(ctx)
+        write = self.write
+        scope = await with_files(self.declaration, write, ctx, self._template_variables(ctx))
         connection = ctx.client[self.declaration.system_of(write, self.step)]
         headers = dict(write.headers)
         if write.idempotency_header:
@@ -109,7 +112,13 @@ class DeclaredOperation:
             secrets=secrets_of(ctx.settings),
             is_resend=ctx.is_resend,
         )
-        request = WrappedRequest(await connection.prepare(call, scope, classify))
+        prepared = await connection.prepare(call, scope, classify)
+        if write.request and write.sends_key and ctx.sent_digests and prepared.request_digest not in ctx.sent_digests:
+            # A system may refuse a known key with other bytes, so a request that 0.8.0 sent keeps its escapes.
+            escaped = await connection.prepare(call, {**scope, ASCII_JSON: True}, classify)
+            if escaped.request_digest in ctx.sent_digests:
+                prepared = escaped
+        request = WrappedRequest(prepared)
         request.bounds = Bounds(
             max_run_s=self._limit_or_default("max_run_s", None),
             max_run_source="declared by the intent",
@@ -143,6 +152,8 @@ class DeclaredOperation:
         owner = self.write if lookup.is_remote else self.step
         known_id = ctx.results[ctx.step].id if ctx.step in ctx.results else ctx.key
         result = partial(result_of, owner.recoverable_fields, fallback_id=known_id, secrets=secrets_of(ctx.settings))
+        if self.write is self.step and self.step.results_in_lookup:
+            result = partial(_with_followed_fields, result, ctx.results[ctx.step], self.step.results_in_lookup)
         items, examined, matches = await self._search_listed_items(ctx, lookup, owner, scope)
         for item in examined:
             if lookup.conflict and condition_holds(lookup.conflict, item):
@@ -180,7 +191,7 @@ class DeclaredOperation:
         if by_progress[JobProgress.UNCLEAR] and ctx.is_resend and known is None:
             return CannotTell(code="lookup_partial_match")
         failed = by_progress[JobProgress.FAILED]
-        return Failed(message=explanation_in(failed[0]["item"])) if failed else None
+        return Failed(message=_failure_reason(lookup, failed[0])) if failed else None
 
     async def _search_listed_items(
         self, ctx: DeclaredContext, lookup: LookupTable, owner: WriteTable, scope: Scope
@@ -216,6 +227,10 @@ class DeclaredOperation:
             expected = int(rebased) if isinstance(expected, int) and rebased.isdecimal() else rebased
         return {**scope, "expected_version": expected}
 
+    def _finds_lost_write(self) -> bool:
+        follows_result = self.write is self.step and bool(self.step.results_in_lookup)
+        return self.write.lookup is not None and not follows_result
+
     def _attempts(self) -> int:
         is_harmless = self.write is self.step and self.step.harmless
         if is_harmless and "attempts" not in self.write.model_fields_set:
@@ -225,6 +240,19 @@ class DeclaredOperation:
     def _limit_or_default(self, name: str, default: float | None) -> Any:
         system = self.declaration.systems[self.declaration.system_of(self.write, self.step)]
         return next((value for table in (self.write, system) if (value := getattr(table, name)) is not None), default)
+
+
+def _with_followed_fields(read: Callable[[Scope], Result], written: Result, names: set[str], item: Scope) -> Result:
+    """Add what the lookup has read to the write's result. It stays the same job, so later lookups find it again."""
+    found = read(item)
+    followed = {name: written.data[name] for name in {"id", *names} if name in written.data}
+    data = {**written.data, **found.data, **followed}
+    return Result(written.id, url=found.url or written.url, version=found.version or written.version, data=data)
+
+
+def _failure_reason(lookup: LookupTable, item: Scope) -> str:
+    reason = evaluate(lookup.failure_reason, item) if lookup.failure_reason else None
+    return str(reason) if reason else explanation_in(item["item"])
 
 
 async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredContext) -> bool | Result:
@@ -241,9 +269,10 @@ async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredCo
     value = evaluate(check.require, scope)
     if value and value is not True:  # a value such as "unpaid" must not pass
         raise BadValue("check_not_boolean", f'"{check.require}" must be true or false; compare the value with == or !=')
-    return (
-        result_of(check.result, scope, check.name, secrets_of(ctx.settings)) if value and check.result else bool(value)
-    )
+    if not (value and (check.result or check.html)):
+        return bool(value)
+    result = result_of(check.result, scope, check.name, secrets_of(ctx.settings))
+    return replace(result, data={**result.data, **await stored_article(check, ctx, scope)})
 
 
 async def check_tools_unchanged(declaration: Declaration, ctx: DeclaredContext) -> bool:

@@ -28,7 +28,7 @@ from server.intents.declared.expressions import (
     reads_any_name,
     render_templates,
 )
-from server.intents.declared.schema import OUTCOMES, ReadTable, Rule, SystemTable, ToolStepTable, WriteTable
+from server.intents.declared.schema import OUTCOMES, ReadTable, Rule, StepTable, SystemTable, ToolStepTable, WriteTable
 
 _DEFAULTS: Final[Mapping[int | None, str]] = {
     **dict.fromkeys(RETRY_CODES, "retry"),
@@ -95,10 +95,16 @@ def _success_outcome(
             return Refused(failure=FailureClass.BUSINESS, code="failed")
         if "id" in write.result and evaluate(write.result["id"], scope) in (None, ""):
             return Lost(code="result_id_missing")
+    if any(evaluate(write.result_fields[name], scope) in (None, "") for name in _needed_by_lookup(write)):
+        return Lost(code="result_id_missing")
     fields = write.result_fields if outcome == "success" else write.result
     if scope["status"] == 202 and write.lookup:
         fields = {_jobs.ACCEPTED_FIELD: "status", **fields}
     return Landed(receipt=result_of(fields, scope, scope["key"], secrets).receipt())
+
+
+def _needed_by_lookup(write: WriteTable) -> set[str]:
+    return write.results_in_lookup & write.result_fields.keys() if isinstance(write, StepTable) else set()
 
 
 def _failure_outcome(outcome: str, response: CallResponse, declared_code: str | None) -> Refused | Lost:
@@ -151,10 +157,14 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
 
 
 def _hides_error(write: WriteTable, system: SystemTable, response: CallResponse) -> bool:
-    """Many tools return their errors as ordinary results. A declared `success` rule overrides this guess."""
-    if write.success or system.success or not (response.status is None or isinstance(write, ToolStepTable)):
+    """Many systems return their errors as ordinary results. A declared `success` rule overrides this guess."""
+    if write.success or system.success:
         return False
-    return looks_like_error(response.text, response.body)
+    if response.status is None or isinstance(write, ToolStepTable):
+        return looks_like_error(response.text, response.body)
+    if _jobs.starts_job(write, response.status):
+        return False  # its status describes the job
+    return isinstance(response.body, dict) and looks_like_error("", response.body)
 
 
 def _ends_command(write: WriteTable, system: SystemTable, scope: Scope, response: CallResponse) -> bool:
@@ -203,6 +213,14 @@ def _may_rule_decide_outcome(name: str, rule: Rule | None, response: CallRespons
 
 def _rule_applies(rule: Rule | None, scope: Scope) -> bool:
     return condition_holds(rule, scope) if isinstance(rule, str) else scope["status"] in (rule or ())
+
+
+def reports_expired_token(rule: Rule, response: CallResponse) -> bool:
+    """Whether the system has refused a fetched token. A 401 always means that."""
+    try:
+        return response.status == 401 or _rule_applies(rule, response.add_to_template_scope({}))
+    except BadValue:
+        return False
 
 
 def _error_code(source: str | None, scope: Scope, secrets: Collection[str]) -> str | None:

@@ -18,7 +18,7 @@ from pydantic import (
 )
 
 from execution.core._calls.readings import CURRENT, Readings
-from server.intents.declared.expressions import reads_any_name, root_names
+from server.intents.declared.expressions import reads_any_name, root_names, template_references
 
 FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})
 _READING_KEYS: Final = frozenset(
@@ -87,7 +87,8 @@ class ArgumentTable(DeclarationTable):
     """An entry of `[arguments]`. A string alone is short for its `type`."""
 
     type: str = "string"
-    """`string`, `integer`, `decimal` (up to 15 digits), `number`, `boolean`, `object` or `json`. Append `[]` for a
+    """`string`, `integer`, `decimal` (up to 15 digits), `number`, `boolean`, `object`, `json`, `picture` or `html`. The
+    approver sees the last two as such, and they cannot be nested or listed. Append `[]` for a
     list and `?` to make it optional, as in `string[]?`. Nulls inside an `object` or `json` value are sent, but an
     argument that is itself null counts as omitted.
     """
@@ -161,7 +162,8 @@ class WriteDefaultsTable(DeclarationTable):
     """
     success: Rule | None = None
     """It was applied. Setting this key replaces the default: 2xx, unless the body is HTML, is broken JSON, is an XML
-    error, has `error`, `errors` or GraphQL user errors, or has a false `ok` or `success`.
+    error, has `error`, `errors` or GraphQL user errors, has a false `ok` or `success`, or reports a failure in a code
+    or status, as `{"errcode": 40007}` does.
     """
 
 
@@ -179,12 +181,65 @@ class OAuthTable(DeclarationTable):
     basic: bool = False
 
 
+class JwtTable(DeclarationTable):
+    """`token.jwt` is a JSON Web Token that Remit signs for each token request, which sends it as `${jwt}`."""
+
+    key: str
+    """A secret with the private key in PEM, such as `${from_json(secrets.account).private_key}`."""
+    claims: Values
+    """A table such as `{ iss = "${settings.app_id}" }`. Remit adds `iat` and `exp`, which are ten minutes apart."""
+    algorithm: Literal["RS256", "PS256", "ES256", "EdDSA", "HS256"] = "RS256"
+    """`RS256`, `PS256`, `ES256`, `EdDSA`, or `HS256` with a shared secret as the key."""
+    key_id: str | None = None
+    """The header `kid`."""
+
+
+class TokenTable(DeclarationTable):
+    """A system's `token` is the request with which Remit fetches and renews an access token. It can use secrets.
+
+    The token is sent as a bearer token, unless the system's `headers` or `query` use `${token}`.
+    """
+
+    request: str
+    """`METHOD /path`, or only the method if `url` is the whole endpoint."""
+    url: str | None = None
+    """The base URL of this request. The default is the system's."""
+    query: Values = Field(default_factory=dict)
+    """A table of query parameters."""
+    headers: dict[str, str] = Field(default_factory=dict)
+    """A table of headers. The system's own are not sent."""
+    json_body: JsonValue = Field(None, alias="json")
+    """A JSON body."""
+    form: Values | None = None
+    """A form body."""
+    jwt: JwtTable | None = None
+    """An assertion to sign, as for a service account."""
+    value: str = "body.access_token || body.token"
+    """An expression for the token in the response."""
+    expires: str = "body.expires_in || body.expires_at"
+    """An expression for its lifetime in seconds, or its end as Unix time or in ISO 8601. Remit renews it five minutes
+    early. Without a value, it is kept for five minutes.
+    """
+    expired: Rule = Field(default_factory=list)
+    """The responses to other requests, besides 401, that mean that the token was refused and nothing was done. Remit
+    then fetches a new one and tries again.
+    """
+
+    @property
+    def call(self) -> CallTable:
+        keys = {"request", "query", "headers", "json_body", "form"} & self.model_fields_set
+        return CallTable.model_validate(self.model_dump(include=keys, by_alias=True))
+
+    def templates(self) -> dict[str, Any]:
+        return self.model_dump(exclude={"value", "expires", "expired"}, by_alias=True)
+
+
 class SystemTable(WriteDefaultsTable):
     """`[systems.NAME]` is an API or MCP server, with its own rate limit and circuit breaker."""
 
     url: str | None = None
-    """The API's base URL or the MCP server's endpoint. Only an MCP server's can have a query. The proxy and CA file
-    in `[network]` apply.
+    """The API's base URL or the MCP server's endpoint. It can use secrets, and its query is sent with every request.
+    The proxy and CA file in `[network]` apply.
     """
     plain_http: bool = False
     """Allow `http://` for a host other than loopback."""
@@ -198,6 +253,8 @@ class SystemTable(WriteDefaultsTable):
     """Client credentials: `{ token_url, client_id, client_secret }`, and optionally `scope`, `audience` and `basic =
     true` to send them in a header. A token without `expires_in` is kept for five minutes, or until a 401.
     """
+    token: TokenTable | None = None
+    """Any other request for an access token, which Remit renews."""
     sign_in: str | None = Field(None, min_length=1)
     """A name for the account with which `remit sign-in` signs in to an MCP server. If places use different accounts
     at one URL, write `${settings.account}` and sign in with `--place`.
@@ -205,7 +262,7 @@ class SystemTable(WriteDefaultsTable):
     headers: dict[str, str] = Field(default_factory=dict)
     """Sent with every request, for example `{ X-Api-Key = "${secrets.api_key}" }`."""
     query: dict[str, str] = Field(default_factory=dict)
-    """Secret parameters of an MCP server's URL, such as `{ api_key = "${secrets.api_key}" }`."""
+    """Query parameters of every request, such as `{ key = "${secrets.api_key}" }`. An API's can use `${token}`."""
     json_members: Values = Field(default_factory=dict, alias="json")
     """Members that are added to the `json` table of every request, for an API that takes its key in the body."""
     command: list[str] | None = Field(None, min_length=1)
@@ -238,7 +295,8 @@ class SystemTable(WriteDefaultsTable):
 
     def templates(self) -> dict[str, Any]:
         keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env", "roots"}
-        return self.model_dump(include={*keys, "env_files"}) | {"json": self.json_members}
+        nested = {"json": self.json_members, "token": self.token and self.token.templates()}
+        return self.model_dump(include={*keys, "env_files"}) | nested
 
 
 class CallTable(DeclarationTable):
@@ -314,6 +372,8 @@ class LookupTable(ReadTable):
     """A condition for a job that is still running, or false if starting the job is the effect."""
     failed: Condition | None = None
     """A condition for a job that ended without effect. It is tested before `pending`, and counts as a rejection."""
+    failure_reason: str | None = None
+    """An expression for the text that explains such a failure. The default is the item's message and status."""
     gone: bool = False
     """The effect is that nothing matches, as after a deletion."""
     next_url: str | None = None
@@ -341,6 +401,8 @@ class CheckTable(ReadTable):
     """Explains a failure to the agent and operators."""
     on_failure: Literal["fail", "review"] = "fail"
     """`fail` ends the command if the check fails before the approval, and `review` opens a review."""
+    html: str | None = None
+    """An expression for an article in the response. The approver sees it, and the check fails if it changes later."""
     until: str | None = None
     """The last step before which the check is tested."""
 
@@ -525,6 +587,12 @@ class StepTable(WriteTable):
     manual: str = ""
     """What an operator should check if the outcome is unknown."""
 
+    @property
+    def results_in_lookup(self) -> set[str]:
+        """The fields of its own result that its lookup's request uses, such as the ID of a job."""
+        references = template_references(self.lookup.templates()) if self.lookup else []
+        return {each[2] for each in references if each[:2] == ("results", self.name) and each[2:]}
+
 
 class ToolStepTable(StepTable):
     """The call of a wrapped tool. The agent gets its whole response.
@@ -617,6 +685,9 @@ class Declaration(DeclarationTable):
         return bool(self.reads) and not (
             is_plain and self.undo is None and not (self.state_lookup or self.not_stored or self.changes)
         )
+
+    def arguments_of_type(self, name: str) -> tuple[str, ...]:
+        return tuple(each for each, table in self.arguments.items() if table.type.removesuffix("?") == name)
 
     def state_value(self, readings: Readings) -> Any:
         """Return readings as expressions see them."""

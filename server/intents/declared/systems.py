@@ -20,7 +20,7 @@ from pydantic import BaseModel
 from _remit import hide_home
 from adapters.transport.addresses import path_and_query
 from adapters.upstream.calls import SCHEMA_CHANGED as SCHEMA_CHANGED
-from adapters.upstream.calls import Credentials, DeclaredRequest, ToolMismatch, ToolRequest, Upstream, with_query
+from adapters.upstream.calls import DeclaredRequest, RequestSender, ToolMismatch, ToolRequest, Upstream, with_query
 from execution.api.model import Secret
 from execution.core.outcomes import FailureClass, WriteOutcome
 from execution.core.request import Prepared
@@ -28,7 +28,7 @@ from server.configuration.loader import ConfigSecret
 from server.intents.declared import history
 from server.intents.declared._schema_changes import fits_both_schemas
 from server.intents.declared._tool_updates import CallUpdates
-from server.intents.declared.encoding import build_request
+from server.intents.declared.encoding import build_request, render_url
 from server.intents.declared.expressions import BadValue, Scope, render_templates, render_text, template_references
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import check_url, settings_scope
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
     from adapters.upstream.mcp_upstream import McpUpstream
     from adapters.upstream.sign_ins import StoredSignIn
+    from server.intents.declared.http_client import SystemCredentials
 
 QUERY_S: Final = 20.0
 
@@ -58,11 +59,12 @@ class SystemConnection:
         self._runtime, self._intent, self.network = runtime, declaration.name, runtime.network()
         secrets = {key: value.get() for key, value in settings or () if isinstance(value, Secret)}
         self._scope = {**settings_scope(declaration, settings), "secrets": secrets}
-        for root, key, *_ in template_references(self.system.templates()):
+        references = template_references(self.system.templates())
+        for root, key, *_ in (each for each in references if each[0] in self._scope):
             if key not in self._scope[root]:
                 raise BadValue("setting_not_configured", f"an unfinished {self._intent} command needs {root}.{key}")
-        self._url = render_text(self.system.url or "", self._scope)
-        self._check_url(allow_query=True)
+        self._url = render_url(self.system.url or "", self._scope)
+        self._check_url()
         self._http: Upstream[DeclaredRequest] | None = None
         self._mcp: McpUpstream | None = None
         self._digests: dict[str, str] = {}
@@ -103,7 +105,7 @@ class SystemConnection:
         Its host is ignored, because a server behind a proxy often reports a wrong one. If its path is elsewhere, as
         with GitHub's `/repositories/ID`, its query is applied to the declared path.
         """
-        base, declared = self._url.rstrip("/"), build_request(call, self.system, scope).target
+        base, declared = self._base_url.rstrip("/"), build_request(call, self.system, scope).target
         prefix, target = urlsplit(base).path, path_and_query(urljoin(base + declared, link))
         if target.startswith((f"{prefix}/", f"{prefix}?")) and "/../" not in target:
             return target.removeprefix(prefix)
@@ -180,11 +182,16 @@ class SystemConnection:
             if upstream is not None:
                 await upstream.aclose()
 
-    def _check_url(self, *, allow_query: bool) -> None:
+    @property
+    def _base_url(self) -> str:
+        """An API's URL without the query, which belongs to its credentials."""
+        return self._url.partition("?")[0]
+
+    def _check_url(self) -> None:
         try:
             if self.system.url:
                 key = f"systems.{self.name}.url"
-                check_url(key, self._url, plain_http=self.system.plain_http, allow_query=allow_query)
+                check_url(key, self._url, plain_http=self.system.plain_http, allow_query=True)
         except InvalidDeclaration as error:
             raise BadValue("url_not_configured", f"{error.key} {error.problem}. {error.fix}") from None
 
@@ -230,18 +237,26 @@ class SystemConnection:
 
     def _http_upstream(self) -> Upstream[DeclaredRequest]:
         if self._http is None:
-            from adapters.upstream.http_upstream import HttpExchange, HttpUpstream
+            from adapters.upstream.http_upstream import HttpUpstream
 
-            self._check_url(allow_query=False)
-            sender = (
-                self._runtime.exchange(self.name)
-                if self._runtime.exchange
-                else HttpExchange(self._url, self._credentials(), self.network, plain_http=self.system.plain_http)
-            )
-            self._http = HttpUpstream(sender, self._url)
+            sender = self._runtime.exchange(self.name) if self._runtime.exchange else self._http_exchange()
+            self._http = HttpUpstream(sender, self._base_url)
         return self._http
 
-    def _credentials(self) -> Credentials:
+    def _http_exchange(self) -> RequestSender:
+        from adapters.upstream.http_upstream import HttpExchange
+
+        credentials = self._credentials()
+        return HttpExchange(
+            self._base_url,
+            credentials,
+            self.network,
+            plain_http=self.system.plain_http,
+            query=credentials.query,
+            is_token_refused=credentials.is_token_refused,
+        )
+
+    def _credentials(self) -> SystemCredentials:
         from server.intents.declared.http_client import SystemCredentials
 
         return SystemCredentials(self.system, self._scope, self.network, self.sign_in())

@@ -24,13 +24,16 @@ Names = Mapping[str, Any]
 """The names in scope, as a tree. Anything may follow a name whose value is None."""
 RESPONSE: Final = dict.fromkeys(("status", "headers", "body", "text", "is_error"))
 _PAGING: Final = dict.fromkeys(("page", "offset", "cursor"))
-_WITHOUT_REQUEST: Final = {"match", "gone", "conflict", "pending", "failed"}
+_SENT: Final = ("headers", "query")
+_WITHOUT_REQUEST: Final = {"match", "gone", "conflict", "pending", "failed", "failure_reason"}
 _MISTYPED_TEMPLATE: Final = re.compile(r"(?:\{\s*|\$\(?)((?:args|results|settings|secrets|keys)(?:\.\w+)+)")
 _SYNTAX: Final = "Correct the expression. Write strings as 'text', and numbers and booleans in backticks, as in `5`."
 _HINTS: Final = {
     "secrets": "Only [systems] can use secrets. Move the credential there.",
-    "results": "Only earlier steps and checks have results, so a step's lookup must search by key or args. A field "
-    "must be in the step's result and, if its lookup has items, be read from item or repeated in lookup.result.",
+    "token": "Only a system's headers and query can use it, if the system has token or oauth.",
+    "jwt": "Only a token request with token.jwt can use it.",
+    "results": "Only earlier steps and checks have results, and a step's own for a lookup whose request uses it. A "
+    "field must be in the step's result and, if its lookup has items, be read from item or repeated in lookup.result.",
     **dict.fromkeys(("true", "false", "null"), "Write it in backticks, as in `true`."),
 }
 
@@ -75,7 +78,9 @@ class DeclarationValidator:
             key = f"checks.{check.name}"
             self.check_call(key, check, names)
             response = {**RESPONSE, "item": None} if check.is_remote else {}
-            self.check_expressions(key, check, ("require",), names | response)
+            self.check_expressions(key, check, ("require", "html"), names | response)
+            fix = "Remove html or erasable."
+            require(not (check.html and declaration.erasable), f"{key}.html", "is stored apart from the command", fix)
             results[check.name] = dict.fromkeys(check.result)
         both = declaration.current and declaration.watch
         require(
@@ -176,12 +181,19 @@ class DeclarationValidator:
         key = f"systems.{name}"
         require(re.fullmatch(r"[a-z0-9_-]{1,64}", name), key, "invalid name", "Use only a-z, 0-9, _ and -.")
         require(bool(system.url) != bool(system.command), key, "needs either url or command", "Set exactly one.")
-        logins = [system.bearer, system.basic, system.oauth, system.sign_in]
-        require(logins.count(None) >= 3, key, "has several logins", "Keep one of bearer, basic, oauth and sign_in.")
-        _check_only_with(key, system, "url", ("bearer", "basic", "oauth", "sign_in", "headers"))
+        logins = [system.bearer, system.basic, system.oauth, system.token, system.sign_in]
+        fix = "Keep one of bearer, basic, oauth, token and sign_in. A fetched token is a bearer token by default."
+        require(logins.count(None) >= len(logins) - 1, key, "has several logins", fix)
+        _check_only_with(key, system, "url", ("bearer", "basic", "oauth", "token", "sign_in", "headers", "query"))
         _check_only_with(key, system, "command", ("env", "env_files", "hide_home", "roots", "search_path"))
         _check_header_names(f"{key}.headers", system.headers)
-        self.check_templates(key, system.templates(), {"settings": None, "secrets": None})
+        configured = dict.fromkeys(("settings", "secrets"))
+        fetched = {"token": None} if system.oauth or system.token else {}
+        for field, templates in system.templates().items():
+            if field != "token":
+                self.check_templates(f"{key}.{field}", templates, configured | (fetched if field in _SENT else {}))
+        if system.token:
+            self.check_token_request(f"{key}.token", system.token, configured)
         self.check_expressions(key, system, (*OUTCOMES, "error_code"), RESPONSE)
         if system.probe:
             fix = 'Add request = "GET /path" or tool = "NAME".'
@@ -190,12 +202,27 @@ class DeclarationValidator:
         credentials = {
             "bearer": system.bearer,
             "basic.password": system.basic and system.basic.user + system.basic.password,
+            "token.jwt.key": system.token and system.token.jwt and system.token.jwt.key,
             "oauth.client_secret": system.oauth and system.oauth.client_secret,
             **{f"headers.{name}": text for name, text in system.headers.items() if is_credential_header(name)},
         }
         fix = 'Write "${secrets.NAME}", and set NAME_file or NAME_env in remit.toml.'
         for field, template in credentials.items():
-            require(template is None or "secrets" in root_names(template), f"{key}.{field}", "must be a secret", fix)
+            is_secret = template is None or not root_names(template).isdisjoint({"secrets", "token"})
+            require(is_secret, f"{key}.{field}", "must be a secret", fix)
+
+    def check_token_request(self, key: str, token: schema.TokenTable, names: Names) -> None:
+        fix = 'Write "POST /path" or "GET /path". Put another host in token.url.'
+        require(re.fullmatch("(GET|POST)( /[^#\n]*)?", token.request), f"{key}.request", "invalid request", fix)
+        _check_body(key, token.call)
+        _check_header_names(f"{key}.headers", token.headers)
+        self.check_templates(f"{key}.url", token.url, names)
+        self.check_templates(key, token.call.templates(), {**names, "jwt": None} if token.jwt else names)
+        self.check_expressions(key, token, ("value", "expires", "expired"), RESPONSE)
+        if token.jwt:
+            self.check_templates(f"{key}.jwt", token.jwt.model_dump(), names)
+            fix = "Use ${jwt} in the token's form, json or headers."
+            require("jwt" in root_names(token.call.templates()), f"{key}.jwt", "is never sent", fix)
 
     def check_write(self, key: str, write: schema.WriteTable, step: schema.StepTable, names: Names) -> None:
         require(write.is_remote, key, "has nothing to call", 'Add request = "POST /path" or tool = "NAME".')
@@ -215,11 +242,12 @@ class DeclarationValidator:
             require(not others, key, "can only have match and exact if it makes no call", fix)
             self.check_expressions(key, lookup, ("match",), {**names, **self.state_names("before", "after")})
             return
+        if write is step and _follows_own_result(step):
+            names = {**names, "results": {**names["results"], step.name: dict.fromkeys(step.result_fields)}}
         self.check_call(key, lookup, {**names, **_PAGING} if lookup.items else names, write, step)
         self.check_expressions(key, lookup, ("items", "next_url", "cursor", "more"), {**names, **RESPONSE, **_PAGING})
-        self.check_expressions(
-            key, lookup, ("match", "conflict", "pending", "failed"), {**names, **RESPONSE, "item": None}
-        )
+        on_item = ("match", "conflict", "pending", "failed", "failure_reason")
+        self.check_expressions(key, lookup, on_item, {**names, **RESPONSE, "item": None})
         if not lookup.is_remote:
             inherits = write is not step and step.lookup and lookup.model_fields_set <= _WITHOUT_REQUEST
             require(inherits, key, "has nothing to call", 'Add request = "GET /path" or tool = "NAME".')
@@ -284,6 +312,9 @@ class DeclarationValidator:
             path = _fixed_text(call.request).partition("?")[0]
             fix = "Insert a value with ${args.NAME} or ${results.STEP.id}."
             require(not re.search(r"\{\w+\}|/:\w", path), f"{key}.request", "has a placeholder in its path", fix)
+        if call.tool and "token" in root_names(systems[name].query):
+            fix = "Send the token in a header."
+            raise InvalidDeclaration(f"systems.{name}.query", "cannot send a fetched token to an MCP server", fix)
         for rule in rules if call.tool else ():
             fix = "Use a condition on is_error, text or body."
             require(not isinstance(getattr(call, rule), list), f"{key}.{rule}", "tools have no status codes", fix)
@@ -322,6 +353,13 @@ class DeclarationValidator:
             if root in ("settings", "secrets"):
                 require(reference[1:], key, f"{root} needs a name", f"Write {root}.NAME.")
                 self.used.add(reference[:2])
+
+
+def _follows_own_result(step: schema.StepTable) -> bool:
+    try:
+        return bool(step.results_in_lookup)
+    except ValueError:
+        return False  # the check of the templates reports their syntax
 
 
 def _check_body(key: str, call: schema.CallTable) -> None:

@@ -23,6 +23,9 @@ ERRORS = [
     '{"message":"Bad credentials","status":"401"}',
     '{"status":"error","reason":"locked"}',
     '{"result":"Error: no such sheet"}',
+    '{"errcode":40007,"errmsg":"invalid media_id"}',
+    '{"error_code":110,"error_msg":"Access token invalid","log_id":7}',
+    '{"errorCode":"QUOTA","remaining":0}',
 ]
 SUCCESSES = [
     "",
@@ -37,6 +40,8 @@ SUCCESSES = [
     '{"id":7,"status":"failed","title":"A build that failed"}',
     '{"status":200,"message":"ok"}',
     '{"code":450}',
+    '{"errcode":0,"errmsg":"ok","publish_id":"1"}',
+    '{"id":"SM1","error_code":30003}',
 ]
 
 

@@ -1,0 +1,83 @@
+"""The arguments of an intent that are pictures or HTML. A picture is stored apart, and named by its hash."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from execution.catalog import Plan
+from execution.proposal import IntakeRefused, Proposal
+from execution.text._picture_advice import HOW_TO_UPLOAD
+
+MEDIA: Final = "media"
+"""The key of a frozen plan and its approval that names those arguments, so that the page can show them."""
+BY_HASH: Final = "artifact://sha256/"
+_ENVELOPE: Final = "arguments"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MediaArguments:
+    """The names of those arguments. With `is_wrapped`, they are members of the one argument of a wrapped tool."""
+
+    pictures: tuple[str, ...]
+    html: tuple[str, ...]
+    is_wrapped: bool
+
+    def extract_files(self, args: BaseModel) -> tuple[BaseModel, dict[str, bytes]]:
+        """Replace each `data:` URL with a reference, and return the files too. Raises IntakeRefused."""
+        from execution.sagas.publishing._content.data_urls import artifact_reference, decode_data_url
+
+        given = args.model_dump(by_alias=True)
+        files, references = {}, {}
+        for name, source in self._sources(given).items():
+            if source.startswith("data:"):
+                content = decode_data_url(source, name)
+                references[name] = artifact_reference(content)
+                files[references[name]] = content
+        if not files:
+            return args, {}
+        return type(args).model_validate(self._with_values(given, references)), files
+
+    def with_hashes(self, proposal: Proposal) -> Proposal:
+        """Name each picture by its hash, because a stored name can be given to another file. Raises IntakeRefused."""
+        references = {
+            name: _reference_by_hash(proposal, name, source)
+            for name, source in self._sources(proposal.arguments).items()
+        }
+        return replace(proposal, arguments=self._with_values(proposal.arguments, references))
+
+    def add_to_plan(self, plan: Plan, proposal: Proposal) -> Plan:
+        """Name the arguments in the plan, and have the proposal's own files stored."""
+        from execution.text._images import image_type
+
+        names = {"pictures": list(self.pictures), "html": list(self.html)}
+        media_types = {ref: image_type(content) or "" for ref, content in proposal.files.items()}
+        return replace(plan, params={**plan.params, MEDIA: names}, artifacts=proposal.files, media_types=media_types)
+
+    def _sources(self, arguments: Mapping[str, Any]) -> dict[str, str]:
+        own = arguments.get(_ENVELOPE, {}) if self.is_wrapped else arguments
+        return {name: str(own[name]) for name in self.pictures if own.get(name) is not None}
+
+    def _with_values(self, arguments: Mapping[str, Any], values: Mapping[str, str]) -> dict[str, Any]:
+        if self.is_wrapped and values:
+            return {**arguments, _ENVELOPE: {**arguments[_ENVELOPE], **values}}
+        return {**arguments, **values}
+
+
+def _reference_by_hash(proposal: Proposal, name: str, source: str) -> str:
+    from execution.text._images import image_type
+
+    if source in proposal.files:
+        return source
+    if not source.startswith("artifact://"):
+        detail = f"`{name}` must be the reference of an uploaded picture, or a data: URL. {HOW_TO_UPLOAD}"
+        raise IntakeRefused("not_an_image", field=name, detail=detail)
+    stored = proposal.stored.get(source)
+    if stored is None:
+        raise IntakeRefused("payload_missing", field=name)
+    if image_type(stored.head) is None:
+        raise IntakeRefused("not_an_image", field=name, detail=f"`{name}` is not a PNG, JPEG, GIF or WebP file.")
+    return BY_HASH + stored.sha256
