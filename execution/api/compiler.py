@@ -207,6 +207,7 @@ def _compile_action(
         unverified=not observable,
         rechecked=finds_lost_write,
         trusts_refusals=needs_result,
+        lasting=not isinstance(operation, Step) or (operation.lasting and not operation.harmless),
         repeat=_resend_policy(operation),
         key_lifetime_s=operation.key_lifetime_s,
         probe=None if probe is None else partial(binding.probe, name, probe),

@@ -308,6 +308,7 @@ class Step(Operation):
             after a lost response and needs no compensation. An intent with only such steps runs for each request.
         lookup_needs_result: The lookup follows the ID that the action returned, in `ctx.results[ctx.step]`, as for a
             job. It runs only after a response, so an operator decides about a lost one unless the step is idempotent.
+        lasting: Set it to False if the effect disappears in normal use, so that the audit does not report that.
 
     Raises:
         DefinitionError: The options contradict each other.
@@ -326,6 +327,7 @@ class Step(Operation):
     manual: str = ""
     harmless: bool = False
     lookup_needs_result: bool = False
+    lasting: bool = True
 
     def __post_init__(self) -> None:
         if self.harmless:

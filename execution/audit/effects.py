@@ -13,6 +13,7 @@ from execution.audit._losses import record_presence
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
 from execution.catalog import Catalog
 from execution.core._calls.undo import undoes
+from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT
 from execution.core._reviews.auditing import (
     AuditSubject,
     Discrepancy,
@@ -23,10 +24,12 @@ from execution.core._reviews.auditing import (
     was_already_reviewed,
 )
 from execution.core.command import SagaState, parse_receipt
+from execution.core.definition import SagaDefinition
 from execution.core.identity import ARTICLE
 from execution.core.outcomes import CannotTell, Present
 from execution.core.states import Phase, ReviewKind, State
 from execution.engine.observer import Observer, StepLookup
+from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._maintenance import archives
 from execution.store._objects.targets import replaced_by
@@ -75,6 +78,12 @@ def describe_object(saga: SagaState) -> str:
     return f"{root.object_id} v{root.object_version} on {root.site}"
 
 
+def _is_lasting(definition: SagaDefinition[Ports], subject: AuditSubject) -> bool:
+    """Whether it matters what has become of the effect. It always does if the step did not succeed."""
+    steps = (step for step in definition.steps if step.name == subject.row.command_type)
+    return subject.row.state is not State.SUCCESS or all(step.action.lasting for step in steps)
+
+
 @dataclass(slots=True, kw_only=True)
 class EffectAudit:
     """One audit of external effects.
@@ -115,8 +124,10 @@ class EffectAudit:
         for subject in audit_subjects(saga, related):
             if self.silent.get(subject.row.target_system, 0) >= SILENT_MAX:
                 continue
+            if not _is_lasting(definition, subject):
+                continue
             look = await self.looker.look(saga, definition, subject.row.command_id, plan)
-            if look is None:
+            if look is None or (isinstance(look.sighting, CannotTell) and look.sighting.code == LOOKUP_NEEDS_RESULT):
                 continue
             if isinstance(look.sighting, CannotTell) and look.sighting.code == "artifact_missing":
                 await self._report_missing_content(saga, subject)

@@ -118,6 +118,8 @@ class Action(Generic[P]):
     """Like `mend`, for a system that applies a write only once. It follows as soon as a lookup finds it partial."""
     rechecked: bool = False
     """If it is the pivot and fails after being sent, it is looked up before each compensation and after the saga."""
+    lasting: bool = True
+    """Its effect is expected to stay. Otherwise the audit does not look for it after a success."""
     trusts_refusals: bool = False
     """Its lookup only recovers lost responses, so an error response needs no confirmation."""
     key_lifetime_s: float = math.inf

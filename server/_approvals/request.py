@@ -639,7 +639,7 @@ class CustomApprovalScreen(RequestScreen):
     def missing_diff_note(self) -> str:
         """See `missing_diff_note`."""
         own = [each for each in self._previews() if has_only_own_fields(each.stored())]
-        is_described = any(each.context_switch_id is None for each in own)
+        is_described = any(each.context_switch_id is None for each in own) or bool(self.articles_read())
         is_harmless = all(step.get("harmless") for step in self.subject["steps"])
         if self.signed_diffs() or is_described or is_harmless or undoes(self.saga.root):
             return ""

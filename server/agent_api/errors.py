@@ -80,7 +80,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "user for a token issued with `remit token issue --repeat`.",
         "limit_exceeded": "The content is too large. Shorten it to `limit` bytes, or ask the user for a token with a "
         "higher `--bytes` (maximum 1 MiB). data: URLs count too. " + HOW_TO_UPLOAD,
-        "upload_not_granted": "The token may not publish, or its access has no quota for uploads. Tell the user.",
+        "upload_not_granted": "No tool of the token takes a picture, or it has no quota for uploads. Tell the user.",
         "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). Ask the user to repeat "
         "their `remit token issue`, then retry.",
         "decision_closed": "The access behind this token has expired or was closed. Stop and tell the user. "

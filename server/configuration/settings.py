@@ -160,7 +160,7 @@ class ClientSection(ConfigSection):
     open: int = Field(default=1, ge=1, le=1_000_000)
     """Maximum number of unfinished commands per token."""
     upload_mib: int = Field(default=0, ge=0, le=1_000_000)
-    """MiB of pictures that it may upload in any 24 hours, if it may publish. `remit bot add` sets 500."""
+    """MiB of pictures that it may upload in any 24 hours, if one of its tools takes them. `remit bot add` sets 500."""
     repeat: bool = False
     """Whether the client may repeat a finished command with `repeat_of`."""
     approvals: int = Field(default=1, ge=1, le=APPROVERS_MAX)

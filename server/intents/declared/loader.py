@@ -217,6 +217,7 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             summary=step.summary or step.request or f"call the tool {step.tool}",
             manual=step.manual,
             harmless=step.harmless,
+            lasting=step.lookup is None or step.lookup.lasting,
             lookup_needs_result=bool(step.results_in_lookup),
         )
 

@@ -366,6 +366,8 @@ class LookupTable(ReadTable):
     """Set it to false if the lookup would still match after someone's later change. A write that it recovers then
     succeeds, but cannot be undone.
     """
+    lasting: bool = True
+    """Set it to false if the effect disappears in normal use, as a draft does. The audit then does not report that."""
     conflict: str | None = None
     """A condition on the one object or a matching item. It opens a review instead of adopting the object."""
     pending: Condition | None = None

@@ -2,7 +2,7 @@
 
 import json
 
-from tests.testbeds.vendors import cloudflare, indexnow
+from tests.testbeds.vendors import cloudflare, google, indexnow, wechat
 
 
 def set_options(desk, settings, secrets):
@@ -31,6 +31,15 @@ def enable_cloudflare(desk, mock):
 def enable_indexnow(desk, mock, site=None):
     """The mock serves the key's file, so the site must be below its URL."""
     return enable(desk, "indexnow", {"url": mock.url, "site": site or mock.url}, key=indexnow.KEY)
+
+
+def enable_wechat(desk, mock):
+    return enable(desk, "wechat", {"url": mock.url, "app_id": wechat.APP_ID}, app_secret=wechat.APP_SECRET)
+
+
+def enable_google(desk, mock):
+    settings = {**mock.settings, "ga4_property": google.GA4_PROPERTY}
+    return enable(desk, "google", settings, service_account=google.key_file())
 
 
 def fault_test(desk, name, arguments, *options):

@@ -1,12 +1,16 @@
 """Errors inside HTTP 200, UTF-8 bodies, URLs as path values, and jobs that are followed by their ID."""
 
 import json
+import re
 
 import pytest
 from pydantic import ValidationError
 
+from remit import Secret
+from remit.testing import Harness
 from server.intents.declared import _bodies
-from tests.support.intents.http import POST, POST_KEY, one_step
+from server.intents.declared.loader import parse_declared_intent
+from tests.support.intents.http import DOCS, POST, POST_KEY, one_step
 
 pytestmark = pytest.mark.usefixtures("short_waits")
 
@@ -159,3 +163,17 @@ async def test_a_response_without_the_id_proves_nothing(api):
     async with one_step(api, JOB) as h:
         assert (await h.run(ref="a")).state == "NEEDS_REVIEW"
     assert len(api.sent("POST /publish")) == 1
+
+
+@pytest.mark.parametrize(
+    ("status", "is_ok", "state"), [(200, True, "SUCCESS"), (200, False, "FAILED"), (400, False, "FAILED")]
+)
+async def test_the_manuals_telegram_intent(api, status, is_ok, state):
+    intent = parse_declared_intent(re.search(r'```toml title="telegram.toml"\n(.*?)```', DOCS, re.DOTALL)[1])
+    body = {"result": {"message_id": 5}} if is_ok else {"error_code": 400, "description": "chat not found"}
+    api.routes["POST /bot123:secret-token/sendMessage"] = status, {"ok": is_ok, **body}
+    async with Harness(intent, intent.settings(url=api.url, channel="@tea", token=Secret("123:secret-token"))) as h:
+        assert (await h.run(url="https://example.com/a", title="茶")).state == state
+    assert [json.loads(each.body) for each in api.requests] == [
+        {"chat_id": "@tea", "text": "茶\nhttps://example.com/a"}
+    ]

@@ -1,0 +1,117 @@
+"""The shipped WeChat intents, against a mock."""
+
+import asyncio
+import json
+import sys
+
+import pytest
+
+from tests.server.wrapping.profiled import approved, serving
+from tests.support.intents.shipped import enable_wechat, fault_test, page, stored_outside_secrets, try_to_enable
+from tests.support.pictures import data_url, png
+from tests.testbeds.vendors.wechat import APP_ID, APP_SECRET, REFUSED_BY_MODERATION, TOKEN_PREFIX, WeChat
+
+COVER = data_url(png(1))
+ARTICLE = {"title": "郁金香的养护", "content": "<p>秋天种下球根 🌷</p>", "cover": COVER}
+
+
+@pytest.fixture
+def account():
+    with WeChat() as mock:
+        yield mock
+
+
+def results(status):
+    return status["untrusted"]["results"]
+
+
+def test_the_setup_explains_a_refused_login_and_writes_nothing(desk, account):
+    account.is_ip_allowed = False
+    refused = try_to_enable(desk, "wechat", {"url": account.url, "app_id": APP_ID}, app_secret=APP_SECRET)
+    assert (refused.error, "not in whitelist" in refused.stdout) == ("setup_failed", True), refused.stdout
+    account.is_ip_allowed = True
+    enable_wechat(desk, account)
+    assert {each.path for each in account.requests} == {"/cgi-bin/stable_token", "/cgi-bin/draft/count"}
+
+
+def test_saving_a_draft_passes_the_fault_test(desk, account):
+    enable_wechat(desk, account)
+    for number in range(25):  # more than one page
+        account.add_draft(f"Earlier {number}")
+    scenarios = fault_test(desk, "wechat.save_draft", {**ARTICLE, "title": "茶 {id}"})
+    saved = [articles[0]["title"] for articles in account.drafts.values()][25:]
+    wanted = [each["arguments"]["title"] for name, each in scenarios.items() if not name.endswith(":rejected")]
+    assert saved == wanted
+    assert [scenarios[name]["rulings"] for name in ("call:lost-response", "draft:lost-response")] == [[], []]
+
+
+def test_storing_a_picture_passes_the_fault_test(desk, account):
+    enable_wechat(desk, account)
+    fault_test(desk, "wechat.upload_picture", {"picture": COVER})
+    assert set(account.pictures.values()) == {png(1)}
+
+
+def test_publishing_passes_the_fault_test_and_asks_after_a_lost_response(desk, account, tmp_path):
+    enable_wechat(desk, account)
+    drafts = tmp_path / "drafts.json"
+    drafts.write_text(json.dumps([account.add_draft(f"茶 {number}") for number in range(10)]))
+    (setup := tmp_path / "next_draft.py").write_text(
+        "import json, pathlib, sys\n"
+        "file = pathlib.Path(sys.argv[1])\n"
+        "first, *rest = json.loads(file.read_text())\n"
+        "file.write_text(json.dumps(rest))\n"
+        "print(json.dumps({'arguments': {'media_id': first}}))\n"
+    )
+    scenarios = fault_test(desk, "wechat.publish", {}, "--setup", f"{sys.executable} -I -S {setup} {drafts}")
+    assert scenarios["call:lost-response"]["rulings"] == ["present"]
+    assert len(account.sent("freepublish/submit")) == len(account.published) == len(scenarios) - 1
+
+
+async def test_a_chinese_article_is_saved_shown_and_published(desk, account):
+    await asyncio.to_thread(enable_wechat, desk, account)
+    async with serving(desk) as agent:
+        picture = await agent.run("wechat_upload_picture", {"picture": COVER})
+        hosted = f'<img src="{results(picture)["call"]["url"]}">'
+        content = f'{ARTICLE["content"]}{hosted}<img alt="" src="https://example.com/a.png">'
+        waiting = await agent.propose("wechat_save_draft", {**ARTICLE, "content": content})
+        assert "does not host: https://example.com/a.png." in await page(desk, waiting)
+        account.expire_token()
+        draft_id = results(await approved(agent, waiting))["draft"]["id"]
+        (draft,) = account.drafts[draft_id]
+        assert (draft["title"], draft["content"]) == (ARTICLE["title"], ARTICLE["content"] + hosted)
+        assert account.pictures[draft["thumb_media_id"]] == png(1)
+
+        account.expire_token()
+        assert draft_id in str(await agent.send("query_wechat_list_drafts", {"arguments": {}}))
+        waiting = await agent.propose("wechat_publish", {"media_id": draft_id})
+        shown = await page(desk, waiting)
+        assert ["郁金香的养护" in shown, "秋天种下球根" in shown, "cannot show" in shown] == [True, True, False], shown
+        done = await approved(agent, waiting)
+        assert (done["state"], done["verified"]) == ("SUCCESS", True)
+        assert results(done)["call"]["url"].startswith("https://mp.weixin.qq.com/s/")
+        assert (await agent.propose("wechat_publish", {"media_id": draft_id}))["deduplicated"]
+    assert (account.published, len(account.tokens)) == ([draft], 3)
+    assert (await desk.asks("audit")).document["findings"] == []
+    assert [stored_outside_secrets(desk, each) for each in (APP_SECRET, TOKEN_PREFIX)] == [[], []]
+
+
+async def test_refusals_fail_with_their_reason(desk, account):
+    await asyncio.to_thread(enable_wechat, desk, account)
+    async with serving(desk) as agent:
+        missing = await agent.propose("wechat_publish", {"media_id": "draft-0"})
+        assert missing["error_code"] == "draft_missing_or_changed"
+
+        edited = account.add_draft("茶")
+        waiting = await agent.propose("wechat_publish", {"media_id": edited})
+        account.drafts[edited][0]["content"] = "<p>Another text</p>"
+        assert (await approved(agent, waiting))["error_code"] == "draft_missing_or_changed"
+        assert not account.sent("freepublish/submit")
+
+        account.refuse("freepublish/submit", 48001, "api unauthorized")
+        refused = await agent.run("wechat_publish", {"media_id": account.add_draft("花")})
+        assert (refused["state"], refused["error_code"]) == ("FAILED", "48001")
+
+        account.polls, account.verdict = 0, REFUSED_BY_MODERATION
+        moderated = await agent.run("wechat_publish", {"media_id": account.add_draft("草")})
+        assert (moderated["state"], "did not pass moderation" in str(moderated)) == ("FAILED", True), moderated
+    assert account.published == []
