@@ -16,6 +16,7 @@
  *   redirects.php            The REST field remit_redirect.
  *   primary-category.php     The REST field remit_primary_category.
  *   draft-slugs.php          A readable URL for a draft that a person publishes.
+ *   deactivation.php         Hands Remit's descriptions to the SEO plugin, on each site of a network.
  */
 
 namespace Remit;
@@ -40,8 +41,9 @@ require __DIR__ . '/includes/head.php';
 require __DIR__ . '/includes/redirects.php';
 require __DIR__ . '/includes/primary-category.php';
 require __DIR__ . '/includes/draft-slugs.php';
+require __DIR__ . '/includes/deactivation.php';
 
-register_deactivation_hook(__FILE__, 'Remit\hand_over_descriptions');
+register_deactivation_hook(__FILE__, 'Remit\on_deactivation');
 
 // This runs after remit-business-key.php has registered the same route, and replaces it.
 add_action('rest_api_init', function () {

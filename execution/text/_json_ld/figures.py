@@ -112,7 +112,8 @@ def _figures(value: Any, outer: _Place, outer_aliases: Mapping[str, str]) -> Ite
         if not isinstance(given, dict):
             continue
         aliases = {**outer_aliases, **_aliases(given)}
-        properties = [(_plain_name(aliases.get(key, key)), each) for key, each in given.items() if key != "@context"]
+        own: Node = {key: each for key, each in given.items() if key != "@context"}
+        properties = [(_plain_name(aliases.get(key, key)), each) for key, each in own.items()]
         node = dict(properties)
         place = _place_of(node, outer)
 

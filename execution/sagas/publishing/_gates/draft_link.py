@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Any, Final
 
 from execution.ports import Article
+from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import TERMS
 from execution.ports._post_fields import SETTINGS
 from execution.ports._search import SEO
 from execution.ports.wordpress import Rendering
 
-_SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags"})
+_SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags", PRIMARY_CATEGORY})
 
 
 def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) -> bool:
