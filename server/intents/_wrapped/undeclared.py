@@ -77,5 +77,6 @@ def _member_schemas(schema: Schema, name: str) -> Iterator[Any]:
             matches = True
         if matches:
             yield member
-    if other := schema.get("additionalProperties"):
+    other = schema.get("additionalProperties")
+    if other is True or isinstance(other, dict):  # an empty schema allows any value
         yield other
