@@ -465,6 +465,10 @@ def _wrap_server(
     notes = result["notes"]
     rows = [(tool["name"], tool["mode"], ", ".join(tool["gets"]), tool["note"]) for tool in result["tools"]]
     shown = [render_table(("tool", "mode", "gets", "note"), rows)]
+    if any("recovery" in tool["gets"] for tool in result["tools"]):
+        shown.append(
+            text_line("Recovery and undo depend on what a read returns. Each approval page says what applies.")
+        )
     if has_overview:
         notes = [note for note in notes if note not in draft.shown and not isinstance(note, RoutineNote)]
         shown = []
