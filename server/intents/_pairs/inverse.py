@@ -107,7 +107,7 @@ class PairInverse:
         if after[ROUND_TRIP].digest == Reading.of(True).digest:
             return ""
         if after[CURRENT].is_absent:
-            return f"{RENAMED} Change it back with a new call."
+            return f"{RENAMED} Only a new call can change it back."
         return "After the write, Remit could not confirm the values that were sent, so it cannot rely on the read."
 
     def footprint(self, args: Any) -> Footprint:

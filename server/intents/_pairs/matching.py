@@ -253,7 +253,10 @@ class _Matcher:
             yield from listed
             if parent in parents and isinstance(self._item, dict) and (not listed or self._takes_any_field(parent)):
                 group = self._item.get(parent[-1]) if parent[-1] in FIELD_GROUPS else None
-                yield from ((*parent, name) for name in (group if isinstance(group, dict) else self._item))
+                for name in group if isinstance(group, dict) else self._item:
+                    is_beside_wrapper = len(parent) > 1 and (*parent[:-1], name) in self._call.schema
+                    if not is_beside_wrapper:
+                        yield (*parent, name)
 
     def _takes_any_field(self, path: FieldPath) -> bool:
         schema = self._call.tool.input_schema.document

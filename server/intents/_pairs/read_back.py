@@ -20,6 +20,7 @@ from execution.core._calls.read_back import (
 )
 from execution.core._calls.readings import CURRENT, Readings
 from server.intents._pairs.call import PairedCall
+from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.restore import listed
 from server.intents._pairs.side_effects import SideEffects, has_gained_content, side_effects
 from server.intents._pairs.state import OBJECT, ObjectState
@@ -93,6 +94,8 @@ class ReadBack:
         if stored:
             finding = DIFFERS if self.is_exact else SHOWN_OTHERWISE
             return {READ_BACK: finding, STORED: stored_text(stored, secrets_of(ctx.settings))}
+        if now.unchecked and not (now.unread or differing):
+            return {NOTICE: f"The server shows {listed(now.unchecked)} in another form, so Remit could not compare it."}
         if unchecked := [*now.unchecked, *(each.label for each in differing)]:
             return {NOTICE: f"Remit could not read back {listed(unchecked)}."}
         if now.is_part:
@@ -144,7 +147,9 @@ class ReadBack:
             return
         assert self.earlier is not None
         if self.earlier.is_part:  # its page showed no result, so a removal may be what was asked for
-            if effects.changed:
+            if effects.changed == [WHOLE]:
+                found[REMARK] = f"After the call, the {self.call.pair.noun} had changed."
+            elif effects.changed:
                 found[REMARK] = f"After the call, {listed(effects.changed)} had changed."
             return
         if others := [label for label in effects.changed if label not in effects.lost]:

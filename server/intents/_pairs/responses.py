@@ -88,6 +88,8 @@ def _find_in_list(call: PairedCall, document: Any, response: CallResponse) -> Fo
         raise ReadFailed
     if len(call.sought) < len(call.pair.find):
         raise NotShown("the call does not say which one it means")
+    if isinstance(document, str):
+        raise NotShown("the list is a text, in which Remit cannot tell one member from another")
     members = list(members_of(document))
     matches = matching_members(members, call.sought)
     if len(matches) > 1:
@@ -103,6 +105,7 @@ def _find_in_envelopes(call: PairedCall, document: Any) -> Found:
     """A deletion also loses what the response adds to the object, such as its comments, so that is kept."""
     with_additions = document
     item = document
+    beside: dict[str, Any] = {}
     for _ in range(_DEPTH_MAX):
         if is_error(call, item):
             raise ReadFailed
@@ -113,6 +116,7 @@ def _find_in_envelopes(call: PairedCall, document: Any) -> Found:
             inner = _decoded(item[key])
             if with_additions is item and _content_keys(item) == [key]:
                 with_additions = inner
+            beside |= _parts_beside(call, item, key)
             item = inner
         else:
             break
@@ -121,8 +125,26 @@ def _find_in_envelopes(call: PairedCall, document: Any) -> Found:
         raise NotShown(_OTHER_OBJECT)
     if item in (None, "", {}):
         raise NotShown(_NO_OBJECT)
-    shown = with_additions if call.pair.action == "delete" else item
+    shown = item
+    if call.pair.action == "delete":
+        shown = with_additions
+    elif isinstance(item, dict):
+        shown = item | {name: value for name, value in beside.items() if name not in item}
     return Found(shown, name_of(call, item), ids_of(item))
+
+
+def _parts_beside(call: PairedCall, envelope: dict[str, Any], key: str) -> dict[str, Any]:
+    """Return the other members of an envelope that an update may change, such as `permissions` here:
+
+    {"data": {"id": 2, "title": "Login fails"}, "permissions": {"read": ["ann"]}}
+    """
+    if call.pair.action != "update" or call.terms.is_former:
+        return {}
+    names = [name for name in _content_keys(envelope) if name != key]
+    if not call.pair.part:
+        arguments = {plain_name(path[-1]) for path in call.schema if path and call.is_stored(path)}
+        names = [name for name in names if plain_name(name) in arguments]
+    return {name: envelope[name] for name in names}
 
 
 def _document(call: PairedCall, response: CallResponse) -> Any:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -201,7 +201,7 @@ class ObjectState:
         if self.item is None:
             return {}
         if self.is_deletion or self.is_part:
-            shown = _readable(self.item)
+            shown = _readable(self.item, [snake_case(path[-1]) for path in self.match.unread])
             return shown if isinstance(shown, dict) else {WHOLE: shown}
         return {each.label: each.before for each in self.match.fields}
 
@@ -264,15 +264,19 @@ class ObjectState:
         return {name: self.item[name] for each in fields for name in each.sources}
 
 
-def _readable(value: Any) -> Any:
-    """Show other objects by their names, and leave out empty fields and links to the object itself."""
+def _readable(value: Any, arguments: Sequence[str] = ()) -> Any:
+    """Show other objects by their names, and leave out empty fields and links to the object itself.
+
+    A field that is named after one of the arguments is shown in full, because the call may change it.
+    """
     if isinstance(value, list):
         return list(map(_readable, value))
     if not values_at(value, ID_KEYS):
         return value
     shown = {}
     for name, member in value.items():
-        if embeds_others(name, member):
+        may_change = any(snake_case(name).endswith(f"_{each}") for each in arguments)
+        if embeds_others(name, member) and not may_change:
             titles = list(map(title_of, as_list(member)))
             shown[name] = titles if isinstance(member, list) else titles[0]
         elif not is_empty(member) and not _OWN_LINK.fullmatch(snake_case(name)):

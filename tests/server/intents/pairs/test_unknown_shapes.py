@@ -16,6 +16,7 @@ from server.intents._pairs.responses import NotShown, find_object
 from server.intents._pairs.restore import plan_restore
 from server.intents._pairs.state import ROUND_TRIP, ObjectState
 from server.intents._pairs.terms import Terms
+from server.intents._wrapped.undeclared import split_undeclared
 from tests.support.wrapping.paired_calls import call_with, response, saved
 
 EVENTS = [{"uid": "a1", "summary": "Lunch"}, {"uid": "b2", "summary": "Review"}]
@@ -190,3 +191,41 @@ def test_a_uuid_under_an_unknown_name_tells_two_objects_apart(name, is_guarded):
         return ObjectState(call, found.item, ids=found.ids).guarded
 
     assert (guarded("a") != guarded("b")) == is_guarded
+
+
+RECORD = {"data": {"id": 2, "price": 12}, "permissions": {"read": ["ann"]}, "links_in": 3}
+BODY = {"data": {"type": "object", "additionalProperties": {}}, "permissions": {"type": "object"}}
+
+
+def on_record(method, body):
+    schemas = {"body": {"type": "object", "properties": BODY}}
+    call = call_with({"body": body}, schemas, request=f"{method} /records/${{args.id}}")
+    return ObjectState(call, find_object(call, response(RECORD)).item)
+
+
+def test_what_a_response_has_beside_the_object_is_shown_and_guarded_if_the_tool_writes_it():
+    state = on_record("PATCH", {"permissions": {"read": ["ben"]}})
+    assert (state.before, state.unread) == ({"permissions": {"read": ["ann"]}}, {})
+    assert state.guarded["permissions"] == {"read": ["ann"]}
+    assert "links_in" not in state.item
+
+
+def test_an_undo_puts_such_a_member_back_beside_the_object():
+    restored = plan_restore(on_record("PUT", {"data": {"price": 15}})).arguments["body"]
+    assert restored == {"data": {"price": 12}, "permissions": {"read": ["ann"]}}
+
+
+def test_a_write_to_a_part_guards_all_that_the_response_has_beside_the_object():
+    call = call_with({"text": "New"}, part=True)
+    found = find_object(call, response({"issue": {"id": 2, "title": "Slow"}, "remarks": ["Mine"], "took": 3}))
+    assert found.item == {"id": 2, "title": "Slow", "remarks": ["Mine"]}
+
+
+def test_a_list_that_is_a_text_is_not_said_to_lack_the_object():
+    with pytest.raises(NotShown, match="is a text"):
+        find_object(call_with({"id": "b2"}, **FIND), response("Events:\n- a1: Lunch\n- b2: Review"))
+
+
+def test_an_empty_schema_for_further_members_declares_them():
+    schema = {"properties": {"data": {"properties": {"ttl": {}}, "additionalProperties": {}}}}
+    assert split_undeclared(schema, {"data": {"title": "Goods"}, "other": 1})[1] == ["other"]
