@@ -21,6 +21,8 @@ LINES_MAX: Final = 50
 """Together these keep a message below the size that Slack truncates and Teams rejects."""
 NTFY_BYTES_MAX: Final = 1_500
 """ntfy limits a request to 4,096 bytes, and JSON can double a text."""
+AGENT_MESSAGE: Final = "agent.message"
+"""The kind of an event whose text an agent wrote. It must not look like one of Remit's alerts."""
 _HEADINGS: Final = {"article.published": "Published", "article.withdrawn": "Withdrawn"}
 _SLACK_ERRORS: Final = {
     "not_authenticated": ("invalid_token", "no_service", "no_service_id", "no_active_hooks", "no_team"),
@@ -115,17 +117,27 @@ def _message_links(event: WebhookEvent) -> tuple[tuple[str, str], ...]:
     return event.links
 
 
-def _message_lines(event: WebhookEvent) -> list[str]:
-    """End with the event ID, which the review of an unknown delivery names. An alert has no review, and so no ID."""
+def is_truncated(event: WebhookEvent) -> bool:
+    """Whether a message for Slack or Teams would have only the start of the event's text."""
+    whole = _message_text(event)
+    return len(whole) > TEXT_CHARS_MAX or len(whole.splitlines()) > LINES_MAX
+
+
+def _message_text(event: WebhookEvent) -> str:
     data = event.data
     if event.kind in _HEADINGS:
         article = f"{data['article_id']}, version {data['version']}, on {data['site']}"
-        whole = f"{_HEADINGS[event.kind]}: {data['title']}\n{data['url']}\n{article}"
-    elif "summary" in data:
-        whole = f"Remit: {data['summary']}\n{data.get('lines', '')}"
-    else:
-        whole = "\n".join([event.kind, *(f"{name}: {value}" for name, value in data.items())])
-    lines = whole[:TEXT_CHARS_MAX].splitlines()
-    truncated = ["(truncated)"] if len(whole) > TEXT_CHARS_MAX or len(lines) > LINES_MAX else []
+        return f"{_HEADINGS[event.kind]}: {data['title']}\n{data['url']}\n{article}"
+    if event.kind == AGENT_MESSAGE:
+        return f"From an agent: {data['text']}"
+    if "summary" in data:
+        return f"Remit: {data['summary']}\n{data.get('lines', '')}"
+    return "\n".join([event.kind, *(f"{name}: {value}" for name, value in data.items())])
+
+
+def _message_lines(event: WebhookEvent) -> list[str]:
+    """End with the event ID, which the review of an unknown delivery names. An alert has no review, and so no ID."""
+    lines = _message_text(event)[:TEXT_CHARS_MAX].splitlines()
+    truncated = ["(truncated)"] if is_truncated(event) else []
     reference = [] if event.kind.startswith("remit.") else [f"ID: {event.event_id}"]
     return [*filter(None, lines[:LINES_MAX]), *truncated, *reference]

@@ -107,7 +107,8 @@ def _undo_binding(original: BoundIntent) -> UndoBinding | None:
     intent = original.intent
     watched = intent if isinstance(intent, WatchedIntent) else None
     inverse = watched.inverse if watched else None
-    if inverse is None and not all(step.compensation for step in intent.all_steps):
+    lasting = [step for step in intent.all_steps if not step.harmless]
+    if inverse is None and not (lasting and all(step.compensation for step in lasting)):
         return None
     try:
         steps = _inverse_steps(watched) if watched and inverse else _compensation_steps(intent)
@@ -323,7 +324,7 @@ def _frozen_undo(conn: Connection, binding: UndoBinding, original: SagaState) ->
     require_success(original)
     _require_own_write(binding, original)
     plan = _plan_calls(conn, binding, original)
-    steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(original)
+    steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(binding, original)
     note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
     return FrozenUndo(steps=steps, calls=plan.calls, note=note)
 
@@ -411,8 +412,9 @@ def _warning_of_final_call(saga: SagaState) -> str:
     return ""
 
 
-def _steps_to_reverse(saga: SagaState) -> Sequence[str]:
-    planned = set(unsealed_plan(saga)["steps"]).difference(steps_found_existing(saga))
+def _steps_to_reverse(binding: UndoBinding, saga: SagaState) -> Sequence[str]:
+    harmless = [step.name for step in binding.original.intent.all_steps if step.harmless]
+    planned = set(unsealed_plan(saga)["steps"]).difference(steps_found_existing(saga), harmless)
     stand = (row for row in saga.members if row.compensation_state is not CompensationState.DONE)
     done = [row.command_type.lower() for row in stand if row.state is State.SUCCESS and row.compensates is None]
     return [f"undo_{name}" for name in reversed(done) if name in planned]

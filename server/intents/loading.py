@@ -34,7 +34,12 @@ BUNDLED: Final[dict[str, str]] = {
     "order": "server.intents.orders:intent",
 }
 """Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
-SHIPPED: Final[dict[str, str]] = {}
+SHIPPED: Final[dict[str, str]] = {
+    "github_merge": "server.intents._shipped.github_merge:intent",
+    "github_pull_request": "server.intents._shipped.github_pull_request:intent",
+    "mail": "server.intents._shipped.mail:intent",
+    "webhook": "server.intents._shipped.webhook:intent",
+}
 """Like `BUNDLED`, for the Python intents that `remit wrap` enables. A connector may have one of these names."""
 MODULES_KEPT_MAX: Final = 256
 _SERVERS_KEPT_MAX: Final = 32

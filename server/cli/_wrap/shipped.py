@@ -123,7 +123,7 @@ def _collect_answers(
             value = _parse_value(key, question, question.default)
         if value is None and not is_saved and question.generated:
             value = "whsec_" + base64.b64encode(new_nonce(_SIGNING_SECRET_BYTES)).decode()
-            notes.append(f"Remit made a signing secret. Give it to the receiver: `{key}_file` names its file.")
+            notes.append(f"Remit made a signing secret, for a receiver that checks signatures. `{key}_file` names its file.")
         if value is None:
             continue
         values: dict[Setting, Any] = answers.secrets if question.is_secret else answers.settings
@@ -253,6 +253,8 @@ def _json_on_one_line(key: str, question: Question, text: str) -> str:
 def _add_other_settings(config: Config, setup: Setup, given: Mapping[str, str], answers: Answers) -> None:
     """Add the settings that have a default and no question, such as the API's URL."""
     asked = {name for key, question in setup.ask.items() for name in _spellings(key, question)}
+    if given.keys() <= asked:
+        return
     defaults = {name: _default_settings(config, setup, name) for name in setup.sections}
     for key in (key for key in given if key not in asked):
         sections = [name for name in setup.sections if key in defaults[name]]

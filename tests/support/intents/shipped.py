@@ -2,6 +2,7 @@
 
 import json
 
+from server.authoring.fixtures import Fixtures
 from tests.testbeds.vendors import cloudflare, google, indexnow, wechat
 
 
@@ -52,6 +53,33 @@ def fault_test(desk, name, arguments, *options):
     for each in scenarios.values() if is_tool else ():
         each["arguments"] = each["arguments"]["arguments"]
     return scenarios
+
+
+def with_setup(monkeypatch, setup):
+    """Do what --setup does, in this process, which has the mock. `setup` takes and returns the arguments."""
+    plain = Fixtures.arguments
+
+    def arguments(fixtures):
+        given = plain(fixtures)
+        return {"arguments": setup(given["arguments"])} if "arguments" in given else setup(given)
+
+    monkeypatch.setattr(Fixtures, "arguments", arguments)
+
+
+def applied(scenarios):
+    """Return the arguments of the scenarios that must have had their effect."""
+    return [each["arguments"] for each in scenarios.values() if each["state"] == "SUCCESS"]
+
+
+async def propose(agent, intent, **arguments):
+    """Propose a Python intent, and wait for its page or its refusal."""
+    status = await agent.send(f"propose_{intent}", {**arguments, "wait_seconds": 20})
+    return await agent.settled(status) if status.get("next_action") == "wait" else status
+
+
+def code_of(status):
+    """Return the code of a refusal or of a failure."""
+    return status.get("error_code", status.get("code"))
 
 
 async def page(desk, status):

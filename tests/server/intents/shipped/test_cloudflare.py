@@ -4,9 +4,8 @@ import copy
 
 import pytest
 
-from server.authoring.fixtures import Fixtures
 from tests.server.wrapping.profiled import approved, serving, undo, until
-from tests.support.intents.shipped import enable_cloudflare, fault_test, page, stored_outside_secrets
+from tests.support.intents.shipped import applied, code_of, enable_cloudflare, fault_test, page, stored_outside_secrets, with_setup
 from tests.testbeds.vendors.cloudflare import TOKEN
 
 WWW = {"name": "www.example.com", "type": "A"}
@@ -24,16 +23,6 @@ def values(zone):
     ignored = ("id", "created_on", "modified_on")
     records = [{name: value for name, value in each.items() if name not in ignored} for each in zone.records.values()]
     return copy.deepcopy((sorted(records, key=lambda each: (each["name"], each["content"])), zone.settings))
-
-
-def with_setup(monkeypatch, setup):
-    """Do what --setup does, in this process, because the mock's state is here."""
-    plain = Fixtures.arguments
-    monkeypatch.setattr(Fixtures, "arguments", lambda fixtures: {"arguments": setup(plain(fixtures)["arguments"])})
-
-
-def applied(scenarios):
-    return [each["arguments"] for name, each in scenarios.items() if name != "call:rejected"]
 
 
 def test_creating_a_record_passes_the_fault_test(home, zone):
@@ -143,7 +132,7 @@ async def test_an_agent_cannot_leave_the_zone(home, zone):
     async with serving(home) as agent:
         for tool, arguments, code in calls:
             refused = await agent.propose(f"cloudflare_{tool}", arguments)
-            assert refused.get("error_code", refused.get("code")) == code, refused
+            assert code_of(refused) == code, refused
     assert zone.writes == []
 
 

@@ -1,0 +1,145 @@
+"""Sends one message to the URL that the operator has set, signed as Standard Webhooks specifies.
+
+A receiver cannot be asked whether it got a message, and need not drop duplicates. After a lost response, a person
+decides.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import partial
+from typing import Any, Final, Literal
+from urllib.parse import urlsplit
+
+from pydantic import BaseModel, Field, JsonValue
+
+from adapters import chat
+from adapters.webhook import BODY_BYTES_MAX, WebhookEndpoint, encode_event
+from execution.api.model import Check, Context, Intent, Result, Secret, Step
+from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.quiescence import Bounds
+from execution.core.request import Prepared
+from execution.ports import Severity, Symptom, WebhookEvent
+from execution.text.timestamps import format_timestamp
+from server.configuration.loader import Config
+from server.intents._shipped.messages import replaces_nothing
+from server.machine import SystemClock
+
+_FINGERPRINT_CHARS: Final = 12
+
+
+class Settings(BaseModel):
+    """The URL is a secret, because for many receivers it is the only credential. `label` names it for approvers."""
+
+    url: Secret
+    secret: Secret | None = None
+    label: str = ""
+    format: Literal["standard", "slack", "teams"] = "standard"
+    private: bool = False
+
+
+class Arguments(BaseModel):
+    event_id: str = Field(
+        min_length=1, max_length=200, description="Your name for this message. The same name is sent only once."
+    )
+    text: str = Field(min_length=1)
+    data: dict[str, JsonValue] = Field(default_factory=dict, description="More values for a receiving program.")
+
+
+Call = Context[Arguments, WebhookEndpoint]
+
+
+def _connect(config: Config, settings: Settings) -> WebhookEndpoint:
+    """Raises Unprepared if the URL or the signing secret is malformed."""
+    clock = SystemClock()
+    try:
+        return WebhookEndpoint(
+            settings.url.get(),
+            settings.secret.get() if settings.secret else "",
+            Bounds(),
+            lambda: clock.now_ms() / 1000,
+            private=settings.private,
+            body_format=settings.format,
+            network=config.network(),
+        )
+    except ValueError as error:
+        raise Unprepared(FailureClass.TRANSIENT, "url_not_configured", message=str(error)) from None
+
+
+async def probe(config: Config, settings: Settings) -> tuple[Symptom, ...]:
+    """Connect without delivering anything."""
+    try:
+        endpoint = _connect(config, settings)
+    except Unprepared as error:
+        return (Symptom(code=error.code, severity=Severity.PROBLEM, detail=error.message, fix="Correct it."),)
+    try:
+        return await endpoint.probe()
+    finally:
+        await endpoint.aclose()
+
+
+async def _is_receiver_up(ctx: Call) -> bool:
+    return all(symptom.severity is not Severity.PROBLEM for symptom in await ctx.client.probe())
+
+
+def _event(ctx: Call) -> WebhookEvent:
+    """The agent's values stay in a member of their own, so that they cannot pose as one of Remit's events."""
+    data: dict[str, Any] = {"event_id": ctx.args.event_id, "text": ctx.args.text, "values": ctx.args.data}
+    return WebhookEvent(event_id=ctx.key, kind=chat.AGENT_MESSAGE, data=data, at=format_timestamp(ctx.accepted_at_ms))
+
+
+async def _is_sent_whole(ctx: Call) -> bool:
+    """check that the receiver gets all of the message"""
+    if len(encode_event(_event(ctx), ctx.settings.format)) > BODY_BYTES_MAX:
+        return False
+    if ctx.settings.format == "standard":
+        return True
+    return not (ctx.args.data or chat.is_truncated(_event(ctx)))
+
+
+async def _describe_destination(ctx: Call) -> Result:
+    """A secret may change at any time. The fingerprint keeps an approved message from following it to another URL."""
+    url = ctx.settings.url.get()
+    parts = urlsplit(url)
+    shown = {
+        "host": parts.netloc,
+        "url_fingerprint": hashlib.sha256(f"{ctx.key} {url}".encode()).hexdigest()[:_FINGERPRINT_CHARS],
+    }
+    if ctx.settings.label:
+        shown["label"] = ctx.settings.label
+    return Result("destination", data=shown)
+
+
+async def _send(ctx: Call) -> Prepared:
+    return ctx.client.send(_event(ctx))
+
+
+def intent(config: Config) -> Intent:
+    """Return the intent. Its requests use the installation's proxy and certificates."""
+    too_long = "The message exceeds 64 KiB. For Slack and Teams, it must fit 3,400 characters and 50 lines, without data."
+    return Intent(
+        "webhook",
+        summary="Send a message to the webhook that the operator has configured",
+        arguments=Arguments,
+        key="event_id",
+        settings=Settings,
+        connect=partial(_connect, config),
+        title=lambda args: f"Send a webhook: {args.text.splitlines()[0]}",
+        noun="webhook",
+        past="sent",
+        erasable=True,
+        checks=[
+            Check("message_too_long", _is_sent_whole, message=too_long),
+            Check("destination", _describe_destination, message="The webhook's URL changed after the page was made."),
+            replaces_nothing("A webhook cannot be recalled."),
+        ],
+        steps=[
+            Step(
+                "send",
+                prepare=_send,
+                probe=_is_receiver_up,
+                summary="send the message",
+                manual="ask the receiver whether it got a message whose webhook-id is the key",
+            )
+        ],
+    )
