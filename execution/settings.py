@@ -30,7 +30,8 @@ class EngineSettings:
     at once, not counting those that wait for a system. claims_max: claims without progress before quarantine.
     spacing_s: by site, the minimum interval between scheduled publications. windows: freeze windows. quotas: None for
     no limits. relay_s: how often the outbox is checked for lost bus messages. observe_deadline_s: how long a preview,
-    check or lookup may go without progress. preview_ceiling_s: how long it may take in all.
+    check or lookup may go without progress. preview_ceiling_s: how long it may take in all. traced_systems: the
+    intents and systems that get a proposal's trace context.
     """
 
     lease_s: float = 30.0
@@ -53,6 +54,7 @@ class EngineSettings:
     windows: FreezeWindows = NONE
     quotas: TenantQuotas | None = None
     retry_window_s: float = RETRY_WINDOW_S
+    traced_systems: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         if not 0 < self.renew_s < self.lease_s:

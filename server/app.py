@@ -212,6 +212,7 @@ def engine_settings(settings: Settings) -> EngineSettings:
         sweep_s=section.sweep_s * scale,
         slots=section.slots,
         retry_window_s=section.retry_window_s,
+        traced_systems=frozenset(settings.traces.send_to),
         spacing_s={name: site.spacing_s * scale for name, site in settings.site.items()},
         windows=parse_windows(settings),
         quotas=TenantQuotas(

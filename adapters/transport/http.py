@@ -32,6 +32,7 @@ import httpx
 
 from _remit.progress import awaiting_response
 from _remit.tls import context_without_trust
+from _remit.trace_context import trace_fields
 from adapters.transport._client import BorrowedStream, stream_lines
 from adapters.transport._read_pool import ReadPool
 from adapters.transport.addresses import is_public
@@ -132,6 +133,7 @@ class HttpSystem:
     async def get(self, path: str, params: Mapping[str, str] | None = None) -> Reply | NoReply:
         """Read `path`, which starts with a slash and is relative to the base URL. Failures are returned, not raised."""
         request = httpx.Request("GET", self.url + path, params=params, headers=self._headers)
+        request.headers.update(trace_fields())
         request.headers["Cache-Control"] = "no-cache, no-store"
         return await self._send_read(request)
 
@@ -170,6 +172,7 @@ class HttpSystem:
 
     def _build_request(self, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> httpx.Request:
         merged = httpx.Headers(self._headers)
+        merged.update(trace_fields())
         merged.update(headers)
         return httpx.Request(method, self.url + path, content=body, headers=merged)
 

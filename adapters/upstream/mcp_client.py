@@ -42,6 +42,7 @@ from mcp_types import (
 )
 
 from _remit.progress import awaiting_response
+from _remit.trace_context import trace_fields
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream._folders import folder_problem
@@ -63,6 +64,7 @@ from execution.api.redaction import mask_secrets
 from execution.core.events import canonical
 from execution.core.outcomes import STILL_WORKING, FailureClass, Lost, Refused, Unprepared, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
+from execution.tracing import _within_trace
 
 START_S: Final = 120.0
 """Launchers such as npx download the server first."""
@@ -510,9 +512,11 @@ class ToolCall:
         if (own := self.server._own(self.session)) is None:
             return Lost(code="connection_lost")
         exchange = self._state.exchange
-        request = CallToolRequest(params=CallToolRequestParams(name=self.tool, arguments=self.arguments))
+        trace: Any = trace_fields()
+        params = CallToolRequestParams(name=self.tool, arguments=self.arguments, _meta=trace or None)
+        request = CallToolRequest(params=params)
         try:
-            with own.used_for(exchange):
+            with own.used_for(exchange), _within_trace(trace.get("traceparent")):
                 result = await self.session.send_request(request, CallToolResult, progress_callback=note_progress)
         except MCPError as error:
             if _has_session_ended(error, exchange.reply):

@@ -309,6 +309,7 @@ async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     snapshot = await take_snapshot(drive, now.progress.calls if is_pivot else ())
     try:
         call, proposal = await env.store.hot(partial(_next_proposal, env.catalog, now, link))
+        proposal = replace(proposal, trace_id=drive.saga.root.trace_id)
         proposer = undo_proposer(call.proposer, proposal) if link.rollback else call.proposer
         incoming = await intake.plan_call_at_turn(proposal, proposer, link)
         following = await drive.commit(

@@ -22,6 +22,8 @@ from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 
 _PREFIX: Final = re.compile("[0-9a-z]{4,26}")
+_TRACE: Final = re.compile("(?:[0-9a-f]{2}-)?([0-9a-f]{32})(?:-[0-9a-f]{16}-[0-9a-f]{2})?")
+"""A trace ID, alone or in a `traceparent`."""
 
 
 async def resolve_id(at: Installation, kind: str, typed: str, *, took_effect: bool = False) -> str:
@@ -29,7 +31,7 @@ async def resolve_id(at: Installation, kind: str, typed: str, *, took_effect: bo
 
     An object's name, optionally as PLACE/NAME, stands for its unfinished command, or else its newest. With
     `took_effect`, the last command that took effect comes first. Agents choose names, so a name never hides an ID.
-    If nothing else matches, a request ID stands for its latest command.
+    If nothing else matches, a request ID stands for its latest command, and a trace ID for those of its trace.
     """
     matches: dict[str, str] = {}
     if kind == "cmd":
@@ -46,6 +48,9 @@ async def resolve_id(at: Installation, kind: str, typed: str, *, took_effect: bo
         key = request_key(at.tenant, typed)
         for root in await at.store.read(lambda conn: requests.current_commands(conn, key)):
             matches[root.command_id] = f"{root.command_id} ({root.command_type.lower()} by {root.principal})"
+    if kind == "cmd" and not matches and (trace := _TRACE.fullmatch(typed.lower())):
+        for each in await at.store.read(partial(names.commands_of_trace, tenant=at.tenant, trace=trace[1])):
+            matches[each] = each
     if len(matches) > 1:
         fix = f"Use a full ID: {', '.join(list(matches.values())[: names.MATCHES_MAX])}."
         raise CommandFailed("ambiguous_name", f'"{typed}" has more than one match.', fix, ExitCode.USAGE)

@@ -733,10 +733,14 @@ class SandboxSection(ConfigSection):
 
 
 class TracesSection(ConfigSection):
-    """OpenTelemetry tracing. Needs the `traces` extra."""
+    """OpenTelemetry tracing."""
 
     endpoint: str | None = Field(default=None, pattern=r"^https?://[!-~]+$")
-    """OTLP/HTTP endpoint, such as http://127.0.0.1:4318/v1/traces."""
+    """OTLP/HTTP endpoint, such as http://127.0.0.1:4318/v1/traces. It needs the `traces` extra."""
+    send_to: tuple[str, ...] = ()
+    """Systems that get a proposal's `traceparent` with their requests: any NAME of `[intent.NAME]`, and for articles
+    `wordpress`, `github`, `cloudflare`, `monitoring` or `webhook`.
+    """
 
 
 class LogSection(ConfigSection):

@@ -54,6 +54,7 @@ def find_problems(settings: Settings) -> Iterator[ConfigProblem]:
         yield ConfigProblem("engine.time_scale", "allowed only with the sandbox", fix)
     if settings.engine.renew_s >= settings.engine.lease_s:
         yield ConfigProblem("engine.renew_s", "must be less than lease_s", "Set it to a third of lease_s.")
+    yield from _trace_problems(settings)
     yield from _http_problems(settings.http)
     yield from _listener_problems(settings.metrics, "metrics")
     yield from _console_problems(settings.console)
@@ -85,6 +86,13 @@ def _name_problems(settings: Settings) -> Iterator[ConfigProblem]:
     named += [(f"client.{name}", name) for name in settings.client]
     fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
     yield from (ConfigProblem(where, "invalid name", fix) for where, name in named if not is_segment(name))
+
+
+def _trace_problems(settings: Settings) -> Iterator[ConfigProblem]:
+    known = sorted({*settings.intent, "wordpress", "github", "cloudflare", "monitoring", "webhook"})
+    for name in settings.traces.send_to:
+        if name not in known:
+            yield ConfigProblem("traces.send_to", f'there is no system "{name}"', f"Use one of: {', '.join(known)}.")
 
 
 def _intent_problems(settings: Settings) -> Iterator[ConfigProblem]:

@@ -1,4 +1,4 @@
-"""Finds IDs by prefix."""
+"""Finds IDs by prefix or by trace."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from execution.store import schema
 from execution.store._commands.registry import ROOTS, C
 
 MATCHES_MAX: Final = 6
+_TRACED_MAX: Final = 10_000
 _IDS: Final = {
     # Steps are left out: they are created with their command, so their IDs start like its ID.
     "cmd": select(C.command_id).where(ROOTS),
@@ -23,3 +24,18 @@ def ids_starting_with(conn: Connection, kind: str, prefix: str) -> list[str]:
     column, first = _IDS[kind].selected_columns[0], f"{kind}_{prefix}"
     wanted = _IDS[kind].where(column.between(first, first + "z" * 26))
     return list(conn.execute(wanted.order_by(column).limit(MATCHES_MAX)).scalars())
+
+
+def commands_of_trace(conn: Connection, tenant: str, trace: str) -> list[str]:
+    """Return the IDs of the commands that were proposed in a trace, oldest first. No index serves this.
+
+    The calls of a plan and the steps after a publication have the trace of their command, and are left out.
+    """
+    in_trace = select(C.command_id, C.correlation_id).where(ROOTS, C.tenant == tenant, C.trace_id.like(f"00-{trace}-%"))
+    proposed: list[str] = []
+    origins: set[str] = set()
+    for command_id, correlation_id in conn.execute(in_trace.order_by(C.created_at_ms, C.command_id).limit(_TRACED_MAX)):
+        if correlation_id not in origins:
+            proposed.append(command_id)
+        origins |= {command_id, correlation_id}
+    return proposed

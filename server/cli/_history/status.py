@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     from execution.store._access.authority import Restriction
     from server.installation import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")]
+CommandArgument = Annotated[
+    str, typer.Argument(help="Command ID, ID prefix, object name, idempotency key or trace ID.")
+]
 BundleOption = Annotated[
     Path | None, typer.Option("--bundle", help="Also write a support bundle (tar.gz, without secrets) to this file.")
 ]

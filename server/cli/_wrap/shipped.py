@@ -123,7 +123,9 @@ def _collect_answers(
             value = _parse_value(key, question, question.default)
         if value is None and not is_saved and question.generated:
             value = "whsec_" + base64.b64encode(new_nonce(_SIGNING_SECRET_BYTES)).decode()
-            notes.append(f"Remit made a signing secret, for a receiver that checks signatures. `{key}_file` names its file.")
+            notes.append(
+                f"Remit made a signing secret, for a receiver that checks signatures. `{key}_file` names its file."
+            )
         if value is None:
             continue
         values: dict[Setting, Any] = answers.secrets if question.is_secret else answers.settings

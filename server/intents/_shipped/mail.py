@@ -97,7 +97,9 @@ async def _is_relay_up(config: Config, ctx: Call) -> bool:
 async def _are_recipients_allowed(ctx: Call) -> bool:
     """check that the operator allows the recipients"""
     allowed = {entry.lower() for entry in ctx.settings.recipients}
-    return all(address in allowed or address[address.index("@") :] in allowed for address in map(str.lower, ctx.args.to))
+    return all(
+        address in allowed or address[address.index("@") :] in allowed for address in map(str.lower, ctx.args.to)
+    )
 
 
 async def _describe_sender(config: Config, ctx: Call) -> Result:
@@ -133,7 +135,9 @@ def intent(config: Config) -> Intent:
         past="sent",
         erasable=True,
         checks=[
-            Check("recipient_not_allowed", _are_recipients_allowed, message="The operator has not allowed a recipient."),
+            Check(
+                "recipient_not_allowed", _are_recipients_allowed, message="The operator has not allowed a recipient."
+            ),
             Check("sender", partial(_describe_sender, config), message="The sender or the mail server has changed."),
             replaces_nothing("An email cannot be recalled."),
         ],

@@ -116,7 +116,9 @@ async def _send(ctx: Call) -> Prepared:
 
 def intent(config: Config) -> Intent:
     """Return the intent. Its requests use the installation's proxy and certificates."""
-    too_long = "The message exceeds 64 KiB. For Slack and Teams, it must fit 3,400 characters and 50 lines, without data."
+    too_long = (
+        "The message exceeds 64 KiB. For Slack and Teams, it must fit 3,400 characters and 50 lines, without data."
+    )
     return Intent(
         "webhook",
         summary="Send a message to the webhook that the operator has configured",

@@ -5,7 +5,15 @@ import copy
 import pytest
 
 from tests.server.wrapping.profiled import approved, serving, undo, until
-from tests.support.intents.shipped import applied, code_of, enable_cloudflare, fault_test, page, stored_outside_secrets, with_setup
+from tests.support.intents.shipped import (
+    applied,
+    code_of,
+    enable_cloudflare,
+    fault_test,
+    page,
+    stored_outside_secrets,
+    with_setup,
+)
 from tests.testbeds.vendors.cloudflare import TOKEN
 
 WWW = {"name": "www.example.com", "type": "A"}

@@ -6,6 +6,7 @@ import uuid
 import httpx
 import pytest
 
+from capabilities.keys import load_operator_key
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
@@ -22,6 +23,7 @@ from tests.support.intents.shipped import (
     try_to_enable,
     with_setup,
 )
+from tests.support.sampling import sampled
 from tests.testbeds.fault_proxy import Armed, Fault, fault_proxy_before
 
 pytestmark = pytest.mark.services
@@ -124,7 +126,11 @@ def tea(water):
 
 def test_the_setup_only_reads_and_explains_a_refusal(desk, repository, proxy):
     settings, token = {"url": proxy.url, "repository": repository.name}, repository.emulator.token
-    proxy.arm(Armed(fault=Fault.ANSWER_BEFORE, match="GET /repos", times=2, status=401, body=b'{"message": "Bad credentials"}'))
+    proxy.arm(
+        Armed(
+            fault=Fault.ANSWER_BEFORE, match="GET /repos", times=2, status=401, body=b'{"message": "Bad credentials"}'
+        )
+    )
     assert "not_authenticated" in try_to_enable(desk, "github", settings, token=token).stdout
     assert "base_branch" in try_to_enable(desk, "github", settings | {"base_branch": "trunk"}, token=token).stdout
     assert enable(desk, "github", settings, token=token).document["intents"] == ["github_pull_request", "github_merge"]
@@ -134,7 +140,9 @@ def test_the_setup_only_reads_and_explains_a_refusal(desk, repository, proxy):
 
 
 def test_opening_a_pull_request_passes_the_fault_test(direct, repository):
-    scenarios = fault_test(direct, "github_pull_request", change("tea/{id}", tea("{id}")))
+    only = sampled(("lost-response", "pull_request:rejected", "branch:late-commit"), full=("*",))
+    options = [word for pattern in only for word in ("--only", pattern)]
+    scenarios = fault_test(direct, "github_pull_request", change("tea/{id}", tea("{id}")), *options)
     branches = sorted(each["branch"] for each in applied(scenarios))
     assert sorted(each["head"]["ref"] for each in repository.pulls()) == branches
     assert sorted(repository.heads()) == ["main", *branches]
@@ -172,7 +180,7 @@ async def test_both_pages_show_each_file_and_the_merge_takes_the_head_that_was_s
         assert [line for line in [*lines, pull["head"]["sha"]] if line not in shown] == [], shown
         async with open_installation(load_config(home.home)) as at:
             visitor = Visitor(console_app(at))
-            await visitor.logs_in()
+            await visitor.logs_in(key=load_operator_key(next(home.home.glob("operators/*.pem"))))
             console = text(await visitor.get(f"/approvals/{waiting['command_id']}"))
         assert [part for part in ("docs/tea.md", "Obsolete", pull["head"]["sha"]) if part not in console] == []
         assert (await approved(agent, waiting))["state"] == "SUCCESS"
@@ -210,7 +218,9 @@ async def test_a_push_after_the_page_stops_the_change_and_the_merge(home, reposi
         early, late = [await propose(agent, "github_merge", number=number) for number in numbers]
         repository.move_head(numbers[0])
         assert (await approved(agent, early))["state"] == "FAILED"
-        proxy.arm(Armed(fault=Fault.DELAY_BEFORE, match="PUT /repos", meanwhile=lambda: repository.move_head(numbers[1])))
+        proxy.arm(
+            Armed(fault=Fault.DELAY_BEFORE, match="PUT /repos", meanwhile=lambda: repository.move_head(numbers[1]))
+        )
         assert code_of(await approved(agent, late)) == "not_mergeable"
         repository.push("main", {"docs/tea.md": ("100644", "A colleague's text\n")})
         assert code_of(await approved(agent, edit)) == "current_value_changed"
@@ -244,9 +254,16 @@ async def test_an_agent_cannot_leave_the_repository_or_write_to_an_existing_bran
         for arguments in invalid:
             assert "command_id" not in await propose(agent, "github_pull_request", **arguments), arguments
         for number, file in enumerate(unusable):
-            assert code_of(await propose(agent, "github_pull_request", **change(f"b{number}", file))) == "path_not_usable"
+            assert (
+                code_of(await propose(agent, "github_pull_request", **change(f"b{number}", file))) == "path_not_usable"
+            )
         assert code_of(await propose(agent, "github_pull_request", **change("main", tea("hot")))) == "branch_exists"
-        for arguments in ({"number": elsewhere}, {"number": draft}, {"number": 99}, {"number": ready, "head": "a" * 40}):
+        for arguments in (
+            {"number": elsewhere},
+            {"number": draft},
+            {"number": 99},
+            {"number": ready, "head": "a" * 40},
+        ):
             assert code_of(await propose(agent, "github_merge", **arguments)) == "pull_request"
     assert {each.line.split()[0] for each in proxy.seen} == {"GET"}
 

@@ -88,7 +88,14 @@ async def test_the_mail_page_shows_what_is_sent_and_the_status_names_a_refused_r
     async with serving(mail) as agent:
         waiting = await propose(agent, "mail", **MESSAGE | {"to": ["Ann@example.com", "gone@team.example"]})
         shown = await page(mail, waiting)
-        for part in ("Ann@example.com", "gone@team.example", "新文章", "Read it.", "remit@example.net", f":{smtp.port}"):
+        for part in (
+            "Ann@example.com",
+            "gone@team.example",
+            "新文章",
+            "Read it.",
+            "remit@example.net",
+            f":{smtp.port}",
+        ):
             assert part in shown
         assert "overwritten" not in shown
         done = await approved(agent, waiting)
@@ -117,7 +124,9 @@ async def test_an_agent_cannot_add_a_recipient_or_a_header(mail, smtp):
 def test_the_webhook_passes_the_fault_test_and_never_resends_by_itself(desk, receiver):
     enable_webhook(desk, receiver)
     scenarios = fault_test(desk, "webhook", {"event_id": "{id}", "text": "Hello"})
-    assert [each["data"]["event_id"] for each in receiver.delivered] == [each["event_id"] for each in applied(scenarios)]
+    assert [each["data"]["event_id"] for each in receiver.delivered] == [
+        each["event_id"] for each in applied(scenarios)
+    ]
     assert asks_a_person_after_each_lost_response(scenarios)
 
 
