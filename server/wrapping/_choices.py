@@ -79,8 +79,9 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
         elif tool is None and seen and tools is not None and "tool" in table:
             choice.mode, choice.note = "off", "no longer on the server"
     known, in_browser = {choice.upstream_name for choice in found.values()}, controls_browser(listed.values())
+    own_names = {_plain_name(server, name) for name in listed}
     for tool in (tool for tool in listed.values() if tool.name not in known):
-        name, suggestion = table_name(server, tool.name, found), suggest(tool, in_browser=in_browser)
+        name, suggestion = table_name_among(server, tool, found, own_names), suggest(tool, in_browser=in_browser)
         found[name] = ToolChoice(
             name=name,
             mode="off" if tables else suggestion.mode,
@@ -131,9 +132,27 @@ def matching_choices(found: Sequence[ToolChoice], option: str, given: Sequence[s
     return matches
 
 
-def table_name(server: str, tool: str, taken: Collection[str]) -> str:
+def table_name_among(server: str, tool: SourceTool, taken: Collection[str], own_names: Collection[str]) -> str:
+    """Replace a name that is too long with another of the tool's, unless that is one of the tools' `own_names`."""
+    if len(_plain_name(server, tool.name)) > _room_for_name(server):
+        for other in (_plain_name(server, each) for each in tool.other_names):
+            if len(other) <= _room_for_name(server) and other not in taken and other not in own_names:
+                return other
+    return table_name(server, tool.name, taken)
+
+
+def _plain_name(server: str, tool: str) -> str:
     """Agents get `propose_SERVER_NAME`, so a prefix that repeats the server's name is dropped."""
-    name, room = "_".join(split_words(tool)).removeprefix(f"{server}_"), NAME_CHARS_MAX - len(f"propose_{server}_")
+    return "_".join(split_words(tool)).removeprefix(f"{server}_")
+
+
+def _room_for_name(server: str) -> int:
+    return NAME_CHARS_MAX - len(f"propose_{server}_")
+
+
+def table_name(server: str, tool: str, taken: Collection[str]) -> str:
+    """Return the tool's own name, with a hash if that is too long or taken."""
+    name, room = _plain_name(server, tool), _room_for_name(server)
     if name and len(name) <= room and name not in taken:
         return name
     return f"{name[: room - 7] or 'tool'}_{text_digest(tool)[:6]}"

@@ -57,6 +57,8 @@ class SourceTool:
     inverse: GuessedInverse | None = None
     line: str = ""
     """The method and path of an API's operation."""
+    other_names: Sequence[str] = ()
+    """Names for its table if its own is too long, the best first."""
     reader: str = ""
     """The operation that reads what this one updates or deletes, if that may return credentials."""
     body_doubt: str = ""

@@ -65,6 +65,7 @@ UNVERSIONED_KEYS: Final = (
     "pair_hash",
     "undo_guess",
     "shown_by_parent",
+    "listed_by_owner",
     "preconditions",
 )
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", *UNVERSIONED_KEYS)

@@ -13,11 +13,13 @@ from contextlib import suppress
 from typing import Any, Final
 
 from server.wrapping._openapi.document import UnsupportedOperation
-from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation, reads_above
 from server.wrapping._openapi.owned_fields import changing_fields, referring_fields
 from server.wrapping._openapi.schemas import fields_of
 from server.wrapping._source import GuessedInverse
 
+_IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_NO_LISTS: Final = ("integer", "number", "string", "boolean", "object")
 _FORMERLY_OMITTED: Final = re.compile(r"(?i).*(updated|modified|changed|accessed|etag|revision|version|views|_seen).*")
 
 
@@ -43,6 +45,37 @@ def is_shown_by_parent(operation: ApiOperation, body: Any) -> bool:
             item = document.resolve(paths.get(above) or paths.get(f"{above}/"))
             return field in _response_fields(ApiOperation(document, "GET", above, item))
     return False
+
+
+def list_in_owner(operation: ApiOperation) -> str:
+    """For a write like `DELETE /rulesets/{id}/rules/{rule}`, return where `GET /rulesets/{id}` lists those rules.
+
+    The result is an expression such as `body.result.rules`. It is empty if the object or its list has a GET of its own.
+    """
+    *owner, collection, last = ["", *operation.path.strip("/").split("/")]
+    if operation.method in ("GET", "HEAD") or not owner or not PLACEHOLDER.fullmatch(last):
+        return ""
+    with suppress(UnsupportedOperation, AttributeError, LookupError, TypeError):
+        nearest = reads_above(operation)[0]
+        if len(nearest.path.rstrip("/").split("/")) != len(owner):
+            return ""
+        fields = _response_fields(nearest)
+        if name := _list_named(operation, fields, collection):
+            return f"body.{name}"
+        for envelope, schema in fields.items():
+            name = _list_named(operation, fields_of(operation.document, schema)[0], collection)
+            if name and _IDENTIFIER.fullmatch(envelope):
+                return f"body.{envelope}.{name}"
+    return ""
+
+
+def _list_named(operation: ApiOperation, fields: Mapping[str, Any], segment: str) -> str:
+    """The segment `line-items` may be the field `line_items` or `lineItems`."""
+    for name in filter(_IDENTIFIER.fullmatch, fields):
+        if name.lower().replace("_", "") == re.sub("[_-]", "", segment.lower()):
+            is_object = bool(fields_of(operation.document, fields[name])[0])
+            return "" if is_object or operation.document.resolve(fields[name]).get("type") in _NO_LISTS else name
+    return ""
 
 
 def _delete_created(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:

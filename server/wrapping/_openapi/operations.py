@@ -15,6 +15,7 @@ FORM: Final = "application/x-www-form-urlencoded"
 MULTIPART: Final = "multipart/form-data"
 PLACEHOLDER: Final = re.compile(r"\{([^{}]+)\}")
 _METHODS: Final = ("get", "head", "post", "put", "patch", "delete")
+_ARTICLE: Final = re.compile(r"\b(an?|the) ")
 _SHAPES_MAX: Final = 8_192
 _STYLES: Final = {"ssv": "spaceDelimited", "pipes": "pipeDelimited", "tsv": "tabDelimited"}
 
@@ -40,8 +41,20 @@ class ApiOperation:
     def name(self) -> str:
         """The operation's ID in snake case or, without one, its method and path."""
         given = str(self.data.get("operationId") or "")
-        words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", given if re.search("[A-Za-z]", given) else self.line)
-        return re.sub(r"[^a-z0-9]+", "_", words.lower()).strip("_")
+        return _name_from(given if re.search("[A-Za-z]", given) else self.line)
+
+    @property
+    def other_names(self) -> list[str]:
+        """Shorter names: its ID without the tag at its start, its summary, and its method with the last two parts of
+        its path. Generators make IDs such as `dns-records-for-a-zone-update-dns-record` from the first two.
+        """
+        prefixes = [f"{_name_from(str(tag))}_" for tag in self.data.get("tags") or ()]
+        names = [self.name.removeprefix(prefix) for prefix in prefixes if self.name.startswith(prefix)]
+        names.append(_name_from(_ARTICLE.sub("", str(self.data.get("summary") or ""))))
+        segments = [each for each in PLACEHOLDER.sub("", self.path).split("/") if each]
+        by_id = "by id" if self.path.rstrip("/").endswith("}") else ""
+        names.append(_name_from(" ".join([self.method, *segments[-2:], by_id])))
+        return [name for name in names if "_" in name]  # a single word, such as `list`, names no object
 
     @property
     def tags(self) -> list[str]:
@@ -95,6 +108,11 @@ class ApiOperation:
             return [name for each in responses for name in self.document.resolve(each).get("content") or ()]
         except UnsupportedOperation:
             return []
+
+
+def _name_from(text: str) -> str:
+    words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", text)
+    return re.sub(r"[^a-z0-9]+", "_", words.lower()).strip("_")
 
 
 def operations_of(document: OpenApiDocument) -> list[ApiOperation]:

@@ -18,7 +18,7 @@ from server.wrapping._openapi.conditions import precondition_keys
 from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.examples import body_doubt
 from server.wrapping._openapi.files import file_keys
-from server.wrapping._openapi.inverses import guess_inverse, is_shown_by_parent
+from server.wrapping._openapi.inverses import guess_inverse, is_shown_by_parent, list_in_owner
 from server.wrapping._openapi.operations import FORM, JSON, MULTIPART, PLACEHOLDER, ApiOperation
 from server.wrapping._openapi.schemas import fields_of, json_schema
 from server.wrapping._openapi.slashes import reserved_beginnings
@@ -86,6 +86,8 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         builder.refinements["preconditions"] = preconditions
     if is_shown_by_parent(operation, body):
         builder.refinements["shown_by_parent"] = True
+    if listed_at := list_in_owner(operation):
+        builder.refinements["listed_by_owner"] = listed_at
     return SourceTool(
         name=operation.name,
         description=description,
@@ -94,6 +96,7 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         read_only=is_read,
         inverse=guess_inverse(operation, call, body),
         line=operation.line,
+        other_names=operation.other_names,
         body_doubt=builder.body_doubt,
         refinements=builder.refinements | _without_advice_to_encode(schema, builder.path_arguments),
     )

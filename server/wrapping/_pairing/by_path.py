@@ -118,6 +118,8 @@ def _pair(write: Route, read: Route) -> Pair | None:
         return parent
     if read.segments == write.segments[:-1] and (pair := _with_path_above(write, read, parent)):
         return pair
+    if read.segments == write.segments[:-2] and (pair := _with_list_in_owner(write, read, parent)):
+        return pair
     # Only naming a parent is no reason to make a request that the operator left out.
     return parent if _has_opaque_id(read) and NOT_OFFERED not in read.table else None
 
@@ -165,6 +167,16 @@ def _with_list(write: Route, read: Route, parent: Pair) -> Pair | None:
     if has_field and _sets_fields(write) and ADDS.isdisjoint(write.verbs):
         return replace(member, action="update")
     return None
+
+
+def _with_list_in_owner(write: Route, read: Route, parent: Pair) -> Pair | None:
+    """A rule that has no GET is found among the rules of its ruleset. An API may leave that list out if it is empty."""
+    listed_at = write.table.get("listed_by_owner")
+    if not isinstance(listed_at, str) or write.segments[-1] != "{}":
+        return None
+    owner = listed_at.rpartition(".")[0]
+    pair = _with_list(write, read, replace(parent, item=f"{owner} && ({listed_at} || `[]`)"))
+    return pair if pair and pair.find else None
 
 
 def _acts_on(write: Route, read: Route) -> bool:

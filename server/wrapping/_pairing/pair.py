@@ -20,6 +20,7 @@ class Pair:
     conditions: Sequence[str] = ()
     ignore: Sequence[str] = ()
     part: bool = False
+    item: str = ""
     find: Mapping[str, str] = field(default_factory=dict)
     condition: Mapping[str, str] = field(default_factory=dict)
     guard: Mapping[str, str] = field(default_factory=dict)
@@ -32,6 +33,7 @@ class Pair:
             "part": self.part,
             "noun": self.noun,
             "arguments": dict(self.arguments),
+            "item": self.item,
             "find": dict(self.find),
             "ignore": list(self.ignore) if self.action != "parent" and not self.part else [],
             "condition": dict(self.condition),

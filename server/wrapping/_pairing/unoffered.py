@@ -51,13 +51,15 @@ def with_api_details(text: str, source: ToolSource, found: Sequence[ToolChoice])
 def _precondition_changes(
     tables: Mapping[str, Table], source: ToolSource, found: Sequence[ToolChoice]
 ) -> dict[str, TableChange]:
-    """The table of an operation that has not changed is not written again, and may lack this key."""
-    known = {tool.name: tool.refinements.get("preconditions") for tool in source.tools}
-    return {
-        choice.name: TableChange({"preconditions": keys})
-        for choice in found
-        if (keys := known.get(choice.upstream_name)) and "preconditions" not in tables[choice.name]
-    }
+    """The table of an operation that has not changed is not written again, and may lack these keys."""
+    known = {tool.name: tool.refinements for tool in source.tools}
+    changes = {}
+    for choice in found:
+        described, table = known.get(choice.upstream_name, {}), tables[choice.name]
+        missing = [key for key in ("preconditions", "listed_by_owner") if described.get(key) and key not in table]
+        if missing:
+            changes[choice.name] = TableChange({key: described[key] for key in missing})
+    return changes
 
 
 def _needed_reads(file: Mapping[str, Any]) -> set[str]:
