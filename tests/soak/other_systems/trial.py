@@ -1,5 +1,6 @@
 """Adds checks of the page's truth to the everyday jobs, and records what Remit showed and said."""
 
+import asyncio
 import json
 import re
 from collections.abc import Callable
@@ -11,6 +12,8 @@ from tests.server.wrapping.profiled import approved
 from tests.server.wrapping.selections import key_file
 from tests.support.wrapping.jobs.checks import Job, Trial, _contents
 
+SETTLING_MAX_S = 600
+"""If the read does not show a lost write, Remit waits five minutes for it before it asks a person."""
 _HEADINGS = r'<h1.*?</h1>|<h3><span class="number">.*?</h3>'
 _REMOVED = r'<span class="del">.*?</span>'
 _RISKS = r'<section id="risks".*?</section>'
@@ -49,7 +52,16 @@ class RecordedTrial(Trial):
                 self._write(f"{name} {json.dumps(given)}", json.dumps(status))
             return status
 
+        async def settled(status):
+            async with asyncio.timeout(SETTLING_MAX_S):
+                while True:
+                    query = {"command_id": status["command_id"], "wait_seconds": 20}
+                    status = await recorded_send("query_command_status", query)
+                    if status["next_action"] != "wait":
+                        return status
+
         self.agent.send = recorded_send
+        self.agent.settled = settled
 
     def _write(self, heading, body):
         with self.record.open("a") as file:
