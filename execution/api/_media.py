@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -28,14 +29,12 @@ class MediaArguments:
 
     def extract_files(self, args: BaseModel) -> tuple[BaseModel, dict[str, bytes]]:
         """Replace each `data:` URL with a reference, and return the files too. Raises IntakeRefused."""
-        from execution.sagas.publishing._content.data_urls import artifact_reference, decode_data_url
-
         given = args.model_dump(by_alias=True)
         files, references = {}, {}
         for name, source in self._sources(given).items():
             if source.startswith("data:"):
-                content = decode_data_url(source, name)
-                references[name] = artifact_reference(content)
+                content = _decoded_picture(name, source)
+                references[name] = BY_HASH + hashlib.sha256(content).hexdigest()
                 files[references[name]] = content
         if not files:
             return args, {}
@@ -65,6 +64,16 @@ class MediaArguments:
         if self.is_wrapped and values:
             return {**arguments, _ENVELOPE: {**arguments[_ENVELOPE], **values}}
         return {**arguments, **values}
+
+
+def _decoded_picture(name: str, data_url: str) -> bytes:
+    from execution.text._images import image_in_data_url
+
+    content = image_in_data_url(data_url)
+    if content is None:
+        detail = f"The data: URL in `{name}` is not a complete PNG, JPEG, GIF or WebP file in base64. {HOW_TO_UPLOAD}"
+        raise IntakeRefused("not_an_image", field=name, detail=detail)
+    return content
 
 
 def _reference_by_hash(proposal: Proposal, name: str, source: str) -> str:

@@ -5,6 +5,7 @@ Four formats are accepted, identified by signature. SVG is not, because it can c
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Callable, Mapping
 from struct import error as EndsTooEarly
@@ -45,6 +46,17 @@ def is_complete_image(content: bytes, media_type: str) -> bool:
         return _READERS[media_type](content)
     except (EndsTooEarly, IndexError):
         return False
+
+
+def image_in_data_url(url: str) -> bytes | None:
+    """Return the image in a `data:` URL, or None unless it is a complete one in base64."""
+    encoded = "".join(url.partition(";base64,")[2].split()).rstrip("=")
+    try:
+        content = base64.b64decode(encoded + "=" * (-len(encoded) % 4), validate=True)
+    except ValueError:
+        return None
+    media_type = image_type(content)
+    return content if media_type is not None and is_complete_image(content, media_type) else None
 
 
 def _is_complete_png(file: bytes) -> bool:

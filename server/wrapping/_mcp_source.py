@@ -44,8 +44,9 @@ from server.wrapping._source import (
     http_source,
     literal_template,
     name_list,
-    required_variable,
+    query_values,
     secret_key,
+    with_query_secrets,
 )
 
 TIMEOUT_S: Final = 60
@@ -201,16 +202,10 @@ def _hosted_source(
             hidden[name] = value
         else:
             plain.append(pair)
-    for name, _, variable in (each.partition("=") for each in query_env):
-        if not (name and variable):
-            raise usage_error("--query-env needs a parameter and a variable.", "Write it like api_key=MY_API_KEY.")
-        hidden[name] = required_variable(variable)
+    hidden |= query_values(query_env)
     url = f"{base}?{'&'.join(plain)}" if plain else base
-    keys = {name: "query_" + re.sub(r"[^a-z0-9]", "_", name.lower()) for name in hidden}
-    system = {**source.system, "timeout_s": TIMEOUT_S}
-    system |= {"query": {name: f"${{secrets.{key}}}" for name, key in keys.items()}} if hidden else {}
-    secrets = {**source.secrets, **{key: hidden[name] for name, key in keys.items()}}
-    source = replace(source, system=system, settings={"url": url}, secrets=secrets)
+    source = replace(source, system={**source.system, "timeout_s": TIMEOUT_S}, settings={"url": url})
+    source = with_query_secrets(source, hidden)
     server = {"url": with_query(url, hidden), "headers": headers, "secrets": list(source.secrets.values())}
     return replace(source, notes=list(_variable_notes((), list(hidden)))), server
 

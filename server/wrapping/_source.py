@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -134,3 +134,23 @@ def literal_template(text: str) -> str:
 def name_list(names: Sequence[str], shown_max: int = 5) -> str:
     """Return the first names for a note, and the number of the others."""
     return list_first([" ".join(name.split())[:60] for name in names], shown_max)
+
+
+def query_values(query_env: Sequence[str]) -> dict[str, str]:
+    """Return the value of each parameter that --query-env names. Raises CommandFailed."""
+    values = {}
+    for name, _, variable in (each.partition("=") for each in query_env):
+        if not (name and variable):
+            raise usage_error("--query-env needs a parameter and a variable.", "Write it like api_key=MY_API_KEY.")
+        values[name] = required_variable(variable)
+    return values
+
+
+def with_query_secrets(source: ToolSource, values: Mapping[str, str]) -> ToolSource:
+    """Save these values as secrets, which every request sends in its query."""
+    if not values:
+        return source
+    keys = {name: "query_" + re.sub(r"[^a-z0-9]", "_", name.lower()) for name in values}
+    query = {name: f"${{secrets.{key}}}" for name, key in keys.items()}
+    secrets = {key: values[name] for name, key in keys.items()}
+    return replace(source, system={**source.system, "query": query}, secrets={**source.secrets, **secrets})

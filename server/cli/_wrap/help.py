@@ -34,9 +34,8 @@ _GENERAL: Final = "Options"
 _SECTIONS: Final = {
     "A system that Remit ships": ("answers",),
     "An MCP server that Remit starts (-- COMMAND)": ("env", "trust_folder"),
-    "A hosted MCP server or an HTTP API": ("url", "bearer_env", "header_env"),
+    "A hosted MCP server or an HTTP API": ("url", "bearer_env", "header_env", "query_env"),
     "Only a hosted MCP server": (
-        "query_env",
         "sign_in",
         "client_id",
         "client_secret_env",

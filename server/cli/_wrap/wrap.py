@@ -42,7 +42,7 @@ _OperationOption = Annotated[
 ]
 _EnvOption = Annotated[Words, typer.Option(metavar="VAR[=VALUE]", help="Variable that the command needs. Repeatable.")]
 _QueryEnvOption = Annotated[
-    Words, typer.Option(metavar="PARAMETER=VAR", help="Secret parameter of an MCP server's URL. Repeatable.")
+    Words, typer.Option(metavar="PARAMETER=VAR", help="Secret query parameter of every request. Repeatable.")
 ]
 _TrustFolderOption = Annotated[
     bool, typer.Option("--trust-folder", help="Let the server use a folder that contains the home.")
@@ -554,14 +554,14 @@ def _load_tool_source(
     if server.sign_in and (has_key or server.openapi or not server.url):
         fix = f"Use it with --url only. To sign in again, run `remit sign-in {name}`."
         raise usage_error("A sign-in needs a hosted MCP server without another credential.", fix)
-    if server.openapi and not server.query_env:
+    if server.openapi:
         return _api_source(name, server, config, tables)
     if server.operations or server.basic_env:
         raise usage_error("--operation and --basic-env apply to an HTTP API.", "Add --openapi FILE_OR_URL.")
     if server.command and server.url:
         raise usage_error("A command and --url exclude each other.", "Use one of them.")
-    if (server.env and not server.command) or (has_key and (server.openapi or not server.url)):
-        fix = "Use --env with a command, --bearer-env or --header-env with --url, and --query-env with an MCP server's."
+    if (server.env and not server.command) or (has_key and not server.url):
+        fix = "Use --env with a command, and --bearer-env, --header-env or --query-env with --url or --openapi."
         raise usage_error("That credential does not fit this server.", fix)
     if server.command:
         return _mcp_source.source_from_command(
@@ -606,6 +606,7 @@ def _api_source(name: str, server: _ServerOptions, config: Config | None, tables
         bearer_env=server.bearer_env,
         basic_env=server.basic_env,
         header_env=server.header_env,
+        query_env=server.query_env,
         known_url=getattr(next(iter(section.places().values())), "url", None) if section else None,
         known_tools=[str(each.get("name")) for each in upstream],
         choose=ask_for_operations if server.may_ask else None,

@@ -36,7 +36,8 @@ def _shown_value(expression: Expression, arguments: Mapping[str, Any]) -> str:
             return f"<{field} from {step}>"
         case [(*_, name), *_]:
             return f"<{name}>"
-    return f"<{expression.source}>"
+        case _:
+            return f"<{expression.source}>"
 
 
 def _on_one_line(text: str) -> str:

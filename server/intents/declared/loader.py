@@ -146,7 +146,8 @@ def _build_intent(
     """A wrapped tool is already validated, and brings what `_build_models` would build."""
     schema.require(declaration.summary.strip(), "summary", "is empty", "Say what the intent does.")
     if declaration.is_harmless and declaration.undo is None:
-        declaration = declaration.model_copy(update={"undo": [schema.UndoTable(note=_STAYS)]})
+        stays = schema.UndoTable.model_validate({"note": _STAYS})
+        declaration = declaration.model_copy(update={"undo": [stays]})
     with _errors_at_key("steps"):
         return WatchedIntent(
             declaration.name,

@@ -281,12 +281,13 @@ def _check_urls(declaration: Declaration, scope: Scope) -> None:
 def _known_part_of_url(template: str, scope: Scope) -> str:
     """Return the URL with a stand-in for each secret, or an empty string if its host is not known without them."""
     url = ""
+    has_login = re.match(r"https?://[^/?]*@", template) is not None
     for part in split_template(template):
         if isinstance(part, str):
             url += part
         elif {root for root, *_ in part.references()} <= set(scope):
             url += as_text(part.value(scope), part.source)
-        elif re.match(r"[^/]*//[^/?]*[/?]", url):
+        elif has_login or re.match(r"[^/]*//[^/?]*[/?]", url):
             url += "x"
         else:
             return ""

@@ -23,7 +23,14 @@ from server.wrapping._openapi.document import (
 )
 from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation, operations_of, reads_above
 from server.wrapping._openapi.tools import tool_for_operation
-from server.wrapping._source import SourceTool, ToolSource, http_source, required_variable
+from server.wrapping._source import (
+    SourceTool,
+    ToolSource,
+    http_source,
+    query_values,
+    required_variable,
+    with_query_secrets,
+)
 from server.wrapping._suggestions import credential_risk
 
 UNCHOSEN_MAX: Final = 100
@@ -48,13 +55,14 @@ class ApiOptions:
     bearer_env: str | None = None
     basic_env: str | None = None
     header_env: Sequence[str] = ()
+    query_env: Sequence[str] = ()
     known_url: str | None = None
     known_tools: Collection[str] = ()
     choose: Callable[[Sequence[SourceTool], Mapping[str, ApiOperation]], Collection[str] | None] | None = None
 
     @property
     def has_credentials(self) -> bool:
-        return bool(self.bearer_env or self.basic_env or self.header_env)
+        return bool(self.bearer_env or self.basic_env or self.header_env or self.query_env)
 
 
 def source_from_description(options: ApiOptions, network: NetworkSettings) -> ToolSource:
@@ -81,6 +89,7 @@ def _build_source(document: OpenApiDocument, options: ApiOptions) -> ToolSource:
     url = (options.url or options.known_url or _base_url(document, options)).rstrip("/")
     credentials = {(each["in"], each["name"].lower()) for each in schemes if each.get("type") == "apiKey"}
     credentials |= {("header", each.partition("=")[0].lower()) for each in options.header_env}
+    credentials |= {("query", each.partition("=")[0].lower()) for each in options.query_env}
     tools: list[SourceTool] = []
     skipped: dict[str, str] = {}
     for name, operation in operations.items():
@@ -112,7 +121,7 @@ def _build_source(document: OpenApiDocument, options: ApiOptions) -> ToolSource:
         return ToolSource(system={}, settings=settings, tools=tools, reads=reads, notes=notes)
     if schemes and not options.has_credentials:
         ways = " or ".join(dict.fromkeys(filter(None, map(_cli_option_for_auth_scheme, schemes))))
-        advice = f"Run this again with {ways}." if ways else "Remit can send credentials only in headers."
+        advice = f"Run this again with {ways}." if ways else "Remit can send credentials only in headers and the query."
         notes.append(f"The API describes a login, but none was given. {advice}")
     source = _source_and_headers(url, options)[0]
     return replace(source, system={**source.system, "rejected": _REJECTED}, tools=tools, reads=reads, notes=notes)
@@ -180,6 +189,7 @@ def _advice_on_choosing(named: Mapping[str, ApiOperation]) -> str:
 
 def _source_and_headers(url: str, options: ApiOptions) -> tuple[ToolSource, dict[str, str]]:
     source, headers = http_source(url, options.bearer_env, options.header_env)
+    source = with_query_secrets(source, query_values(options.query_env))
     if not options.basic_env:
         return source, headers
     user, colon, password = (login := required_variable(options.basic_env)).partition(":")
@@ -238,5 +248,5 @@ def _security_schemes(document: OpenApiDocument) -> list[dict[str, Any]]:
 
 def _cli_option_for_auth_scheme(scheme: dict[str, Any]) -> str:
     if scheme.get("type") == "apiKey":
-        return f"--header-env {scheme['name']}=VAR" if scheme["in"] == "header" else ""
+        return f"--{scheme['in']}-env {scheme['name']}=VAR" if scheme["in"] in ("header", "query") else ""
     return "--basic-env VAR" if "basic" in (scheme.get("type"), scheme.get("scheme")) else "--bearer-env VAR"

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import re
 from typing import Final
 
 from execution.proposal import IntakeRefused
 from execution.sagas.publishing._content.picture_markup import image_sources
-from execution.text._images import image_type, is_complete_image
+from execution.text._images import image_in_data_url
 from execution.text._picture_advice import HOW_TO_UPLOAD
 from execution.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.text.lint import ARTIFACT
@@ -28,7 +27,7 @@ def artifact_reference(content: bytes) -> str:
 
 def decode_data_url(url: str, field: str) -> bytes:
     """Return the image in a `data:` URL. Raises IntakeRefused."""
-    content = _decode_image(url)
+    content = image_in_data_url(url)
     if content is None:
         detail = (
             f"The data: URL in `{field}` is not a complete PNG, JPEG, GIF or WebP file in base64. Send the whole file. "
@@ -36,16 +35,6 @@ def decode_data_url(url: str, field: str) -> bytes:
         )
         raise IntakeRefused("not_an_image", field=field, detail=detail)
     return content
-
-
-def _decode_image(url: str) -> bytes | None:
-    encoded = "".join(url.partition(";base64,")[2].split()).rstrip("=")
-    try:
-        content = base64.b64decode(encoded + "=" * (-len(encoded) % 4), validate=True)
-    except ValueError:
-        return None
-    media_type = image_type(content)
-    return content if media_type is not None and is_complete_image(content, media_type) else None
 
 
 def hide_data_urls(markdown: str) -> tuple[str, dict[str, str]]:

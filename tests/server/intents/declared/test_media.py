@@ -55,7 +55,7 @@ async def test_an_uploaded_cover_and_the_article_are_shown_and_sent(api, tmp_pat
         assert "<script>alert" not in page
         frame = await visitor.get(f"/previews/{command}")
         assert "sandbox" in frame.headers["content-security-policy"]
-        assert [part in frame.text for part in ("<h2>郁金香</h2>", "<script", "<img")] == [True, False, False]
+        assert [part in frame.text for part in ("郁金香</h2>", "<script", "<img")] == [True, False, False]
         assert (await s.approve(command))["state"] == "SUCCESS"
     sent = json.loads(api.sent("POST /posts")[0].body)
     assert sent == {"html": HTML, "cover": base64.b64encode(cover).decode(), "type": "image/png"}

@@ -117,6 +117,7 @@ async def test_a_refused_login_is_explained_and_nothing_is_sent(api):
     ("system", "key"),
     [
         (IN_QUERY, "query.access_token"),
+        ('[systems.other]\nurl = "https://me:${secrets.api_key}@example.com"', "other.url"),
         (LOGIN + 'bearer = "${secrets.api_key}"', "systems.api"),
         (LOGIN + 'token.jwt = { key = "${secrets.api_key}", claims = {} }', "token.jwt"),
         (LOGIN + 'token.headers.X-Proof = "${jwt}"', "token.headers"),
@@ -125,7 +126,7 @@ async def test_a_refused_login_is_explained_and_nothing_is_sent(api):
 )
 def test_mistakes_are_found_when_the_file_is_loaded(api, system, key):
     with pytest.raises(ConfigError, match=key):
-        one_step(api, POST, system=system)
+        one_step(api, POST + 'system = "api"', system=system)
 
 
 async def test_a_github_app_signs_in_with_its_key_file(api, tmp_path):

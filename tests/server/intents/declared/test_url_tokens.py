@@ -34,6 +34,19 @@ async def test_the_token_is_sent_but_neither_shown_nor_saved_as_a_setting(api, t
     assert [text for text in texts if "AAH9x7Qk" in text] == []
 
 
+async def test_an_api_gets_its_key_in_the_query(api, tmp_path, monkeypatch):
+    desk = home_with(tmp_path)
+    (file := tmp_path / "chat.json").write_text(json.dumps(DESCRIPTION))
+    monkeypatch.setenv("CHAT_KEY", TOKEN)
+    options = ["--openapi", str(file), "--url", api.url, "--query-env", "key=CHAT_KEY", "--yes"]
+    assert (await desk.asks("wrap", "chat", *options)).code == 0
+    api.routes["GET /me"] = lambda request: (200, {"name": "Robot", "query": request.query})
+    async with session(desk) as agent:
+        result = str(await agent.call("query_chat_get_me", arguments={}))
+    assert api.sent("GET /me")[-1].query == {"key": TOKEN}
+    assert ("Robot" in result, "AAH9x7Qk" in result) == (True, False)
+
+
 @pytest.mark.parametrize(
     ("path", "login", "tokens"),
     [
