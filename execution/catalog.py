@@ -29,6 +29,8 @@ from execution.store.connection import Connection
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
+    from execution.core._plans.added_steps import AddedStep
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PreviousVersion:
@@ -183,6 +185,38 @@ class RepeatSupport:
     after_refusal: bool = False
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ArticleFacts:
+    """What happens to an article, and the values that added steps can send. `obstacle` says why none is sent."""
+
+    occasion: str
+    values: Mapping[str, Any]
+    obstacle: str = ""
+
+
+class AddedStepSupport(Protocol):
+    """Lets an operator add steps after a built-in intent (`execution.core._plans.added_steps`)."""
+
+    def possible_occasions(self, params: Mapping[str, Any]) -> set[str]:
+        """Return the occasions that a frozen plan can turn out to be."""
+
+    async def read_article(
+        self, ports: Ports, context: StepContext, source: Mapping[str, Any] | Proposal, wanted: Collection[str]
+    ) -> ArticleFacts | CannotTell:
+        """Read them for an approval's subject, or for a call of a plan. Costly values are read only if `wanted`."""
+
+    def final_values(self, signed: Mapping[str, Any], pivot: Receipt) -> Mapping[str, Any] | None:
+        """Return the signed values as the pivot has settled them, or None if it has left the post hidden."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddedStepSettings:
+    """The configured steps. `render(templates, scope)` fills in their arguments and raises Unprepared."""
+
+    by_site: Mapping[str, Sequence[AddedStep]] = field(default_factory=dict)
+    render: Callable[[Any, Mapping[str, Any]], Any] = lambda templates, scope: templates
+
+
 def _no_risk_minimum(params: Mapping[str, Any]) -> RiskMinimum:
     """Require nothing beyond the decision."""
     return NOTHING
@@ -247,6 +281,8 @@ class CatalogEntry:
     """The intents that `undo` proposes, one for each version."""
     readiness: Callable[[Ports, StepContext], Awaitable[Readiness | CannotTell]] | None = None
     """Reads how the write of a successful command is doing. It gets the context of that step."""
+    added_steps: Callable[[], AddedStepSupport] | None = None
+    """Loads the support for added steps, which most homes never need."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -379,6 +415,7 @@ class Catalog:
         servers: Collection[ToolServer] = (),
         deferred: Collection[DeferredIntent] = (),
     ) -> None:
+        self.added_steps = AddedStepSettings()  # they are checked against the intents, so they are set afterwards
         self.servers = {server.grant: server for server in servers}
         listed = (*intents, *(intent for server in servers for intent in server.intents))
         self.intents = known = _Intents({intent.name: intent for intent in listed}, deferred)

@@ -48,6 +48,7 @@ class Proposal:
     request: the job that the caller says it belongs to (`execution.admission._requests`).
     values_key: for a call without a declared key, the hash of its place and values, filled in by admission.
     title, calls: the contents of a plan (`execution.admission._groups`).
+    added_steps: the frozen steps that a plan has fixed for its call, which may be none. None means those of the site.
     """
 
     intent: str
@@ -74,6 +75,7 @@ class Proposal:
     request: NamedRequest | None = None
     values_key: str = ""
     member_order: Mapping[str, str] = field(default_factory=dict)
+    added_steps: Mapping[str, Any] | None = None
 
     def may_read(self, grant: str, scope: str) -> bool:
         """Whether the proposer has this scope of reads at the proposal's place."""
@@ -226,6 +228,9 @@ class NestedSagaView:
     state: str
     on_failure: str
     steps: tuple[str, ...]
+    command_id: str | None = None
+    """An added step is a command of its own, so it has this instead of `steps`."""
+    error_code: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -361,6 +366,8 @@ class CallView:
     changes: ChangeList | None = None
     may_ask_again: bool = False
     has_deleted_copy: bool = False
+    added_steps: Mapping[str, Any] = field(default_factory=dict)
+    """What is signed about the steps that follow it once the plan has ended."""
 
     @property
     def is_undone_on_request(self) -> bool:
@@ -531,6 +538,10 @@ class CommandView:
     group: GroupView | None = None
     group_id: str | None = None
     """The plan of which it is a call."""
+    step_of: str | None = None
+    """The article's command, if this is one of its added steps."""
+    waiting_step: str | None = None
+    """The command of the added step that it is waiting for."""
     undoes: str | None = None
     undone_by: str | None = None
     readiness: str | None = None

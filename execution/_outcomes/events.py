@@ -135,5 +135,5 @@ def _page(view: CommandView, outcome: Outcome) -> tuple[str, str]:
         return "reviews", view.reviews[0].review_id
     if outcome is Outcome.NEEDS_APPROVAL:
         paused_call = view.group.paused_at if view.group else None
-        return "approvals", paused_call or view.command_id
+        return "approvals", view.waiting_step or paused_call or view.command_id
     return "commands", view.command_id

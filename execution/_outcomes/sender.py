@@ -118,7 +118,7 @@ class OutcomeSender:
 
     async def _deliver(self, claim: Claim) -> None:
         view = await self.statuses.view(claim.root_id)
-        event = await self._event_of(view) if view and view.group_id is None else None
+        event = await self._event_of(view) if view and view.group_id is None and view.step_of is None else None
         if event is None or event.event_id == claim.sent_event_id:
             await self.store.transact(partial(_skip, claim, view), locks=LOCKS)
             return
@@ -160,7 +160,11 @@ class OutcomeSender:
 
 
 def _skip(claim: Claim, view: CommandView | None, conn: Connection) -> None:
-    """Finish a claim that has no new event. A call that needs a person is reported by its plan."""
+    """Finish a claim that has no new event. A call is reported by its plan, and an added step by its article."""
     was_claimed = outcome_queue.finish(conn, claim)
-    if was_claimed and view and view.group_id and not view.done and outcome_of(view):
+    if not (was_claimed and view and outcome_of(view)):
+        return
+    if view.step_of:
+        outcome_queue.add_note(conn, claim.principal, view.step_of)
+    elif view.group_id and (not view.done or view.nested_sagas):  # its added steps end after the plan
         outcome_queue.add_note(conn, claim.principal, view.group_id)

@@ -15,6 +15,7 @@ from typing import Final
 from execution.admission.history import load_object_history, load_object_state
 from execution.core._plans.groups import link_of
 from execution.core.command import SagaState
+from execution.core.follow_up import has_steps_to_run
 from execution.core.identity import ARTICLE
 from execution.core.states import AttemptSettlement
 from execution.store._access import refusals
@@ -108,6 +109,8 @@ def _is_archivable(conn: Connection, saga: SagaState, before_ms: int) -> bool:
     asked = any(review.closed_at_ms is None for review in saga.reviews)
     if watched or asked or saga.is_removing_duplicate or registry.locks_of(conn, root.command_id):
         return False
+    if has_steps_to_run(saga):
+        return False  # each of their fences reads its approval
     link = link_of(root)
     if link is not None and (plan := registry.find(conn, link.group_id)) is not None and not plan.is_terminal:
         return False  # its plan may still undo it, or use its result

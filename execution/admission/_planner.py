@@ -24,6 +24,7 @@ from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import REQUEST_ID
 from execution.core._calls.objects import stored_objects
 from execution.core._calls.undo import UNDOES
+from execution.core.follow_up import ADDED_STEPS, SKIP_STEPS
 from execution.core.identity import BusinessKey, workflow_id
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer
@@ -127,11 +128,26 @@ class Planner:
         """Load the files and the base version that the proposal names, and freeze its parameters."""
         proposal = await with_stored_files(self._store, proposal, intent.stored, proposer.principal)
         proposal = await with_base_version(self._store, proposal, proposer, self._clock.now_ms())
-        plan = await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
+        plan = await self._run_planner(
+            intent, _without_skipped_steps(intent, proposal), sha256, previous, proposer.principal
+        )
+        plan = self._with_added_steps(intent, proposal, plan)
         if original_id := plan.params.get(UNDOES):
             original = await self._store.hot(lambda conn: registry.find(conn, original_id))
             return proposal, replace(plan, objects=stored_objects(original) if original else ())
         return proposal, replace(plan, objects=intent.objects(proposal))
+
+    def _with_added_steps(self, intent: CatalogEntry, proposal: Proposal, plan: Plan) -> Plan:
+        """A call of a plan keeps the steps that its approver saw, whatever the site has by its turn."""
+        if proposal.added_steps:
+            return replace(plan, params={**plan.params, ADDED_STEPS: proposal.added_steps})
+        if intent.added_steps is None or proposal.added_steps is not None:
+            return plan
+        if proposal.site not in self._catalog.added_steps.by_site and not proposal.arguments.get(SKIP_STEPS):
+            return plan
+        from execution.admission._added_steps import with_added_steps  # most sites have none
+
+        return with_added_steps(self._catalog, intent.added_steps(), proposal, plan)
 
     async def _run_planner(
         self, intent: CatalogEntry, proposal: Proposal, sha256: str, previous: PreviousVersion, principal: str
@@ -141,6 +157,13 @@ class Planner:
             return intent.plan(proposal, sha256, previous)
         async with self._planner_locks.setdefault(principal, asyncio.Lock()):
             return await self._offload(lambda: intent.plan(proposal, sha256, previous))
+
+
+def _without_skipped_steps(intent: CatalogEntry, proposal: Proposal) -> Proposal:
+    """That argument is no field of the article, so its planner does not get it."""
+    if intent.added_steps is None or SKIP_STEPS not in proposal.arguments:
+        return proposal
+    return replace(proposal, arguments={name: each for name, each in proposal.arguments.items() if name != SKIP_STEPS})
 
 
 def business_key(intent: CatalogEntry, proposal: Proposal, proposer: Proposer) -> BusinessKey:

@@ -90,6 +90,11 @@ def load_object_state(conn: Connection, tenant: str, workflow: str) -> ObjectSta
     )
 
 
+def was_ever_live(conn: Connection, tenant: str, workflow: str) -> bool:
+    """Whether the journal shows that the object is or once was in effect. A withdrawal shows that too."""
+    return any(not _saved_unpublished_article(pivot) for pivot in object_history.landed_pivots(conn, tenant, workflow))
+
+
 def _version_sort_key(row: Command) -> tuple[int, int, str]:
     return row.object_version, row.created_at_ms, row.command_id
 

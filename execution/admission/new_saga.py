@@ -18,6 +18,7 @@ from execution.core._plans.groups import LINK, GroupLink
 from execution.core.command import Command, SagaState, fast_replace, parse_params
 from execution.core.definition import StepDefinition
 from execution.core.events import FactType, canonical
+from execution.core.follow_up import STEP_LINK, StepLink
 from execution.core.identity import BusinessKey, resource_name, workflow_id
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger
@@ -48,7 +49,7 @@ class PlannedProposal:
         same_values_as: a command of another request that has the same values.
 
     A plan has its planned `calls`. A call of a plan has a `link`, and its `command_id` is chosen in advance. It
-    `repeats` an earlier command only if that one's effect may stand.
+    `repeats` an earlier command only if that one's effect may stand. An added step has a `step_link` instead.
     """
 
     proposal: Proposal
@@ -72,6 +73,7 @@ class PlannedProposal:
     request_number: int = 0
     corrects: str | None = None
     same_values_as: str | None = None
+    step_link: StepLink | None = None
 
     @property
     def content_bytes(self) -> int:
@@ -131,6 +133,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
         params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:
         params[LINK] = asdict(incoming.link)
+    if incoming.step_link is not None:
+        params[STEP_LINK] = asdict(incoming.step_link)
     return Command(
         command_id=command_id,
         root_id=command_id,
@@ -275,6 +279,7 @@ def admission_unit(saga: SagaState, incoming: PlannedProposal, now: int, held: L
     }
     body |= {"key_set": incoming.proposer.key_set} if incoming.proposer.key_set else {}
     body |= {"plan": incoming.link.group_id, "call": incoming.link.position} if incoming.link else {}
+    body |= {STEP_LINK: incoming.step_link.command_id} if incoming.step_link else {}
     body |= {"reason": incoming.proposal.reason} if incoming.proposal.reason else {}
     draft.note(root.command_id, FactType.COMMAND_RECEIVED, body)
     for text in saga.sealed.values():

@@ -62,13 +62,18 @@ class Watch:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RunAddedSteps:
+    """Start or follow the steps that an operator has added after the pivot."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
     """Wait until that time (Unix ms), or for an outside event if it is None."""
 
     until_ms: int | None
 
 
-Next = Execute | VerifyReceipt | Reconcile | CheckNow | AskApproval | Watch | Wait
+Next = Execute | VerifyReceipt | Reconcile | CheckNow | AskApproval | Watch | RunAddedSteps | Wait
 
 
 def no_evidence(command_id: str) -> Mapping[str, str]:

@@ -26,6 +26,7 @@ from execution.core._root_context import root_context
 from execution.core.command import Command, StepContext, receipt_from_json, receipt_json
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine._rollback_promises import RollbackPromises
 from execution.policy._write_limits import OUTSIDE_ACCESS
@@ -52,6 +53,7 @@ class Preview:
 
     results: the receipts of its checks, by gate. diff, fields: from an intent that describes its calls itself.
     undeclared: the arguments that a wrapped tool's schema does not declare.
+    added_steps: a `StepsPreview` as JSON, if steps follow the call.
     """
 
     results: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
@@ -61,6 +63,7 @@ class Preview:
     undeclared: Sequence[str] = ()
     undo: str = Reversibility.FINAL
     undo_note: str = ""
+    added_steps: Mapping[str, Any] = field(default_factory=dict)
 
     @staticmethod
     def of(document: Mapping[str, Any]) -> Preview:
@@ -69,7 +72,10 @@ class Preview:
 
     def document(self, salt: str, position: int) -> str:
         """Return the text that is stored. The position keeps equal previews apart, so that each can be erased."""
-        return canonical({SALT: salt, "position": position, "preview": asdict(self)})
+        values = asdict(self)
+        if not self.added_steps:
+            del values[ADDED_STEPS]  # workers of earlier releases refuse unknown fields
+        return canonical({SALT: salt, "position": position, "preview": values})
 
     @property
     def receipts(self) -> dict[str, Receipt]:
@@ -187,7 +193,7 @@ async def _preview_call(
 ) -> Preview | CheckFinding | CannotTell:
     """A check that fails is only a warning if an earlier call could make it pass."""
     if intent.in_group is not None:
-        return await _described_call(env, intent, call)
+        return await _described_call(env, group, intent, call)
     if call.uses:  # its checks would read an object that only has a sample name
         return Preview()
     receipts: dict[str, Receipt] = {}
@@ -215,7 +221,7 @@ async def _preview_call(
 
 
 async def _described_call(
-    env: WorkerContext, intent: CatalogEntry, call: StoredCall
+    env: WorkerContext, group: Command, intent: CatalogEntry, call: StoredCall
 ) -> Preview | CheckFinding | CannotTell:
     support = intent.in_group
     assert support is not None
@@ -226,7 +232,13 @@ async def _described_call(
         return shown
     if shown.findings:
         return shown.findings[0]
-    return Preview(diff=shown.diff, fields=shown.fields, warnings=shown.warnings)
+    preview = Preview(diff=shown.diff, fields=shown.fields, warnings=shown.warnings)
+    if ADDED_STEPS not in call.params:
+        return preview
+    from execution.engine._added_step_preview import preview_added_steps  # most sites have none
+
+    steps = await preview_added_steps(env, group, intent, _context(env, group, call, {}), call.proposal)
+    return steps if isinstance(steps, CannotTell) else replace(preview, added_steps=steps)
 
 
 def _context(env: WorkerContext, group: Command, call: StoredCall, receipts: Mapping[str, Receipt]) -> StepContext:

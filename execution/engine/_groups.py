@@ -44,6 +44,7 @@ from execution.core._plans.undo_order import UNDO_FIRST, undo_order, undos_neede
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.definition import CheckGate
 from execution.core.events import FactType, canonical
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, FailureClass, Receipt
 from execution.core.states import Blocker, Phase
@@ -128,6 +129,8 @@ def _store_previews(draft: UnitOfWork, gate_id: str, previews: list[Preview], sa
         {"preview": document_digest(text), "undo": each.undo, **({UNDO_FIRST: first} if first else {})}
         for text, each, first in zip(documents, previews, first_undos, strict=True)
     ]
+    for entry, each in zip(listed, previews, strict=True):
+        entry |= {ADDED_STEPS: True} if each.added_steps else {}
     for text in documents:
         draft.attach_call(gate_id, text)
     record_receipt(draft, gate_id, Receipt(resource_id="preview", data={"previews": listed}), verified=False)
@@ -377,7 +380,9 @@ def _next_proposal(catalog: Catalog, now: _Situation, link: GroupLink, conn: Con
         raise IntakeRefused(NOT_UNDOABLE)
     else:
         proposal = intent.undo.proposal(conn, registry.load_saga(conn, now.progress.calls[link.position - 1]))
-    return call, replace(proposal, correlation_id=link.group_id)
+    # Steps start only once the plan has ended, so an edit that is rolled back has sent nothing that its undo must correct.
+    added_steps = {} if link.rollback else call.params.get(ADDED_STEPS, {})
+    return call, replace(proposal, correlation_id=link.group_id, added_steps=added_steps)
 
 
 def _with_references(conn: Connection, catalog: Catalog, call: StoredCall, progress: Progress) -> Proposal:

@@ -50,6 +50,7 @@ from execution.core._plans.groups import link_of
 from execution.core.command import Attempt, SagaState
 from execution.core.definition import Action, Forward
 from execution.core.events import FactType
+from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
 from execution.core.outcomes import (
     CannotTell,
@@ -405,9 +406,13 @@ async def _commit_attempt_before_sending(
     # Anyone who can write to the database can mark a row as approved, so the evidence is verified for every attempt.
     await check_approval_not_withdrawn(leased, attempt.command_id)
     await check_second_approver(leased, attempt.command_id)
-    # An approval may derive from a plan's or from a rule. The guard checks that source again inside the transaction.
+    # An approval may derive from a plan's, an article's or a rule. The guard checks that again inside the transaction.
     if link_of(leased.saga.root):
         derived_approval_id, guard = await verify_group_approval(leased)
+    elif step_link_of(leased.saga.root):
+        from execution.engine._added_step_approval import verify_article_approval  # most sites have no added steps
+
+        derived_approval_id, guard = await verify_article_approval(leased)
     else:
         derived_approval_id, guard = await verify_rule_approval(leased)
     receipts = leased.receipts(attempt.command_id).values()

@@ -35,6 +35,7 @@ from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate
 from execution.core.events import FactType, canonical
+from execution.core.follow_up import ADDED_STEPS, step_link_of
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, Refused
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
@@ -117,7 +118,7 @@ def _fail_or_review(
 ) -> None:
     """Fail the gate if one of its findings is final. Otherwise let a person decide."""
     final = next((finding for finding in findings if finding.is_final or finding.code in gate.ends), None)
-    if final is None:
+    if final is None or step_link_of(draft.root) is not None:  # no agent can propose an added step again
         _open_findings_review(leased, draft, command_id, findings, comparison)
         return
     _note_findings(draft, command_id, findings)
@@ -230,6 +231,14 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
         return await retry_approval_request(leased, command_id, subject)
     _report_read_to_throttle(leased, command_id, subject)
     await _store_attached_texts(leased, subject)
+    if ADDED_STEPS in leased.plan:
+        from execution.engine._added_step_preview import preview_added_steps  # most sites have none
+
+        intent = leased.env.catalog.intents[leased.definition.intent]
+        steps = await leased.with_heartbeat(preview_added_steps(leased.env, leased.saga.root, intent, context, subject))
+        if isinstance(steps, CannotTell):
+            return await retry_approval_request(leased, command_id, steps)
+        subject[ADDED_STEPS] = steps
     if revision:
         subject["revision"] = revision
     params = full_params(leased.saga)
@@ -245,6 +254,10 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     request = _new_request(leased, command_id, subject, digest)
     if link_of(leased.saga.root) is not None:
         return await approve_by_group(leased, request, _record_request)
+    if step_link_of(leased.saga.root) is not None:
+        from execution.engine._added_step_approval import approve_by_article
+
+        return await approve_by_article(leased, request, _record_request)
     may_have_rule = gate.covers or saves_draft(leased.saga.root)
     if may_have_rule and not is_group(leased.saga.root) and not two_approvers_reason:
         return await request_approval(leased, request, _record_request)

@@ -25,11 +25,12 @@ from execution.core._decisions.progress import advance, is_resolved_by_late_resu
 from execution.core._decisions.recheck import recheck_times
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import STALE, has_stale_approval
-from execution.core._plans.groups import calls_gate, is_group, link_of
+from execution.core._plans.groups import calls_gate, is_group, link_of, progress_of
 from execution.core._read_scope import reusing_reads
 from execution.core._run import begin_run
 from execution.core.command import Command, DueSaga, Review, SagaState
 from execution.core.events import FactType
+from execution.core.follow_up import ADDED_STEPS, step_link_of
 from execution.core.next_action import (
     NO_WORKER,
     AskApproval,
@@ -37,6 +38,7 @@ from execution.core.next_action import (
     Execute,
     Next,
     Reconcile,
+    RunAddedSteps,
     VerifyReceipt,
     Wait,
     Watch,
@@ -135,12 +137,25 @@ def _announce_change(env: WorkerContext, saga: SagaState) -> None:
     is_between_calls = is_group(root) and calls_gate(saga).next_check_at_ms is not None and not root.blockers
     if not is_between_calls:
         env.signals.send(root.command_id)
+    _wake_for_added_steps(env, saga)
     if plan_link is None:
         return
     if root.is_terminal:
         env.wake(DueSaga(plan_link.group_id, root.tenant))
     else:
         env.signals.send(plan_link.group_id)
+
+
+def _wake_for_added_steps(env: WorkerContext, saga: SagaState) -> None:
+    """Wake the article of a step that has ended or must wait, and the articles whose steps waited for their plan."""
+    root = saga.root
+    step_link = step_link_of(root)
+    if step_link is not None:
+        env.signals.send(step_link.command_id)
+        env.wake(DueSaga(step_link.command_id, root.tenant))
+    elif is_group(root) and root.is_terminal and any(ADDED_STEPS in each.subject for each in saga.approvals):
+        for command_id in progress_of(saga).calls:
+            env.wake(DueSaga(command_id, root.tenant))
 
 
 async def release_lease(env: WorkerContext, root_id: str, *, clean: bool) -> None:
@@ -216,6 +231,10 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
             return await ask_approval(drive, command_id)
         case Watch(command_ids=command_ids):
             return await recheck_steps(drive, command_ids)
+        case RunAddedSteps():
+            from execution.engine._added_steps import run_added_steps  # most sites have none
+
+            return await run_added_steps(drive)
         case Wait():
             return following
         case _:
@@ -328,6 +347,8 @@ def take_over(draft: UnitOfWork, env: WorkerContext) -> None:
     if is_group(root):
         # Whatever woke the plan may have ended its current call, so its gate is due at once.
         draft.set(calls_gate(before_claim).command_id, next_check_at_ms=None)
+    if root.next_retry_at_ms is not None:
+        draft.set(root.command_id, next_retry_at_ms=None)  # the same holds for an article's added steps
     if root.state is State.QUEUED:
         if Blocker.LOCKED in root.blocked_by:
             draft.take_locks(tuple(json.loads(root.params)["resources"]))

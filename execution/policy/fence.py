@@ -20,6 +20,7 @@ from execution.core._decisions.apply import gate_of, landed_receipt
 from execution.core._plans.groups import link_of
 from execution.core.command import Attempt, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import SagaDefinition, StepDefinition
+from execution.core.follow_up import step_link_of
 from execution.core.identity import resource_name
 from execution.core.states import ApprovalState, CommandKind, EffectClass, Phase
 from execution.core.unit_of_work import Authorization, Fence, PublicationSpacing
@@ -58,7 +59,7 @@ def restriction_scopes(
 
 
 def command_scopes(root: Command, system: str | None) -> tuple[str, ...]:
-    """Return an accepted command's `restriction_scopes` plus its own hold scope and that of its plan."""
+    """Return an accepted command's `restriction_scopes` plus its own hold scope and those of its plan or article."""
     scopes = restriction_scopes(
         tenant=root.tenant,
         site=root.site,
@@ -71,6 +72,9 @@ def command_scopes(root: Command, system: str | None) -> tuple[str, ...]:
     plan_link = link_of(root)
     if plan_link:
         scopes = (*scopes, hold_scope(plan_link.group_id))
+    step_link = step_link_of(root)
+    if step_link:
+        scopes = (*scopes, f"freeze:site:{step_link.site}", hold_scope(step_link.command_id))
     return (*scopes, hold_scope(root.command_id))
 
 

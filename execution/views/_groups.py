@@ -163,6 +163,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         call,
         title=next((str(each.title) for each in checked.values() if each.title is not None), call.title),
         arguments=preview.fields or call.arguments,
+        added_steps=preview.added_steps,
         diff="\n".join(filter(None, diffs)),
         warnings=tuple(filter(None, (*losses, undeclared_warning(preview.undeclared), *preview.warnings))),
         facts={

@@ -26,6 +26,7 @@ from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
+from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
 from execution.core.states import (
     ApprovalState,
     Blocker,
@@ -178,6 +179,24 @@ class StatusReader:
         `with_contents` includes the arguments and results of a plan's calls, which lists do not need.
         """
         saga = unsealed_saga(registry.load_saga(conn, root_id))
+        view = self._own_status_view(conn, saga, with_contents=with_contents)
+        return self._with_added_steps(conn, view, saga)
+
+    def _with_added_steps(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
+        """This comes last, because the article is finished for every other purpose while its steps still run."""
+        root = saga.root
+        if step_link := step_link_of(root):
+            return replace(view, step_of=step_link.command_id)
+        has_own_steps = bool(frozen_step_names(root))
+        is_finished_plan = is_group(root) and root.is_terminal
+        if not (has_own_steps or (is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals))):
+            return view
+        from execution.views._added_steps import with_added_steps, with_steps_of_calls  # most sites have none
+
+        add_steps = with_added_steps if has_own_steps else with_steps_of_calls
+        return add_steps(conn, view, saga, partial(self._load_status_view, conn))
+
+    def _own_status_view(self, conn: Connection, saga: SagaState, *, with_contents: bool) -> CommandView:
         root = saga.root
         definition = self._catalog.find_or_newest(root.command_type, root.definition_version)
         object_state = _current_object_state(conn, saga)

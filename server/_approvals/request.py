@@ -21,6 +21,7 @@ from execution.core._decisions.schedules import RENEWS_UNTIL
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import Approval, SagaState
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.states import State
 from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
@@ -36,6 +37,7 @@ from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
     from execution.sagas.publishing._content.inline_images import InlineImage
+    from server._approvals.added_steps import StepsView
     from server._approvals.search_view import SearchView
 
 _SIDES: Final = ("live", "proposed")
@@ -52,7 +54,9 @@ _CAUTIONS: Final = {
     "stays": "The undo cannot recall this",
     "hidden": "Invisible characters",
 }
-SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces", "revision", "search", *REQUEST_FIELDS, AGENT_REASON})
+SHOWN_SEPARATELY: Final = frozenset(
+    {*_CAUTIONS, "replaces", "revision", "search", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS}
+)
 """Fields that have a section of their own on the approval screens."""
 _NOT_COMPARED: Final = frozenset(
     {
@@ -333,6 +337,14 @@ class RequestScreen:
     def card(self) -> ArticleCard:
         """Return what a list shows of the request, if it writes a post."""
         return ArticleCard()
+
+    def added_steps(self) -> StepsView | None:
+        """Return the steps that follow an article's write, if the site has any for it."""
+        if ADDED_STEPS not in self.subject:
+            return None
+        from server._approvals.added_steps import steps_view
+
+        return steps_view(self.subject[ADDED_STEPS])
 
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""

@@ -9,7 +9,7 @@ from typing import Any, Final
 from execution.core.command import Command
 
 ReadText = Callable[[str], Awaitable[str | None]]
-_ONE_TIME: Final = frozenset({"notify", "publish_at", "replace_scheduled", "take_over", "base_version"})
+_ONE_TIME: Final = frozenset({"notify", "publish_at", "replace_scheduled", "take_over", "base_version", "skip_steps"})
 """Arguments that an edit of a published article must not repeat."""
 
 

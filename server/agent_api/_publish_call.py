@@ -16,6 +16,8 @@ from server.agent_api.request import publish_proposal
 
 _OPTIONS: Final = frozenset(PublishOptions.model_fields)
 _NAMES_A_POST: Final = frozenset({"site", "article_id", "version", "base_version", "content_format", "post_type"})
+_SHARED_BY_EDITS: Final = ("site", "skip_steps")
+"""These apply to each of `more_edits` that does not have its own."""
 
 
 def publish_call(given: Mapping[str, Any]) -> ToolRequest:
@@ -27,7 +29,8 @@ def publish_call(given: Mapping[str, Any]) -> ToolRequest:
     first = {name: value for name, value in given.items() if name not in _OPTIONS}
     changes = [name for name, value in first.items() if value and name not in _NAMES_A_POST]
     if options.undo is None:
-        return _several_edits([first] if changes else [], options, first.get("site"))
+        shared = {name: first.get(name) for name in _SHARED_BY_EDITS}
+        return _several_edits([first] if set(changes) - shared.keys() else [], options, shared)
     if extra := [*changes, *(name for name in ("more_edits", "repeat_of") if getattr(options, name))]:
         known = ", ".join(f"`{name}`" for name in extra if name in ProposePublish.model_fields)
         fix = f"`undo` only reverses that command. Remove {known or 'the other arguments'}."
@@ -35,13 +38,16 @@ def publish_call(given: Mapping[str, Any]) -> ToolRequest:
     return UndoCall(command_id=options.undo, wait_s=options.wait_seconds, preview=options.preview)
 
 
-def _several_edits(first: list[dict[str, Any]], options: PublishOptions, site: object) -> ProposalCall | PlanCall:
+def _several_edits(
+    first: list[dict[str, Any]], options: PublishOptions, shared: Mapping[str, Any]
+) -> ProposalCall | PlanCall:
     """Models also put every edit in `more_edits`, and only name a post in the other arguments."""
     edits = [parse_arguments(ProposePublish, each) for each in first]
     proposals = list(map(publish_proposal, edits))
     for index, given in enumerate(options.more_edits or ()):
         try:
-            edits.append(parse_arguments(ProposePublish, {**given, "site": given.get("site") or site}))
+            inherited = {name: given.get(name) or value for name, value in shared.items()}
+            edits.append(parse_arguments(ProposePublish, {**given, **inherited}))
             proposals.append(publish_proposal(edits[-1]))
         except GatewayRefused as error:
             field = f"more_edits.{index}.{error.refusal.field or ''}".rstrip(".")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -28,6 +28,16 @@ class ToolText:
     """Whether a token's details allow the tool. By default, they must contain the action of the tool's name."""
 
 
+def publish_schema(steps: Sequence[str] = ()) -> dict[str, Any]:
+    """Return the input schema of propose_publish. It offers `skip_steps` only in a home that has added steps."""
+    schema = input_schema(ProposePublish) | {"required": []}
+    if steps:
+        schema["properties"]["skip_steps"]["items"] = {"type": "string", "enum": list(steps)}
+    else:
+        del schema["properties"]["skip_steps"]
+    return schema
+
+
 PROPOSE: Final = ToolText(
     name="propose_publish",
     title="Propose to publish an article",
@@ -41,7 +51,7 @@ PROPOSE: Final = ToolText(
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "Coffee", '
         '"content": "Use water."}'
     ),
-    input_schema=input_schema(ProposePublish) | {"required": []},
+    input_schema=publish_schema(),
     output_schema=output_schema(CommandStatus, Preview),
     read_only=False,
     idempotent=True,

@@ -12,7 +12,7 @@ from execution.proposal import Proposal
 from server.agent_api.arguments import ProposePublish
 from server.agent_api.errors import GatewayRefused, refusal_error, standard_refusal
 
-_FINGERPRINTED: Final = frozenset({"unpublish", "base_version", "replace_scheduled", "redirect_to"})
+_FINGERPRINTED: Final = frozenset({"unpublish", "base_version", "replace_scheduled", "redirect_to", "skip_steps"})
 _ACCEPTED: Final = _FINGERPRINTED | {
     *("site", "article_id", "version", "preview", "repeat_of", "wait_seconds"),
     *("title", "post_type", "content_format"),  # models add these to describe the post

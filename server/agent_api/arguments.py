@@ -339,6 +339,9 @@ class ProposePublish(StrictArguments):
     )
     replace_scheduled: bool = Field(default=False, description="Cancel an approved schedule.")
     notify: Lists | None = Field(default=None, description="List names, not addresses.")
+    skip_steps: Annotated[tuple[Segment, ...], Field(strict=False, max_length=20)] | None = Field(
+        default=None, description="Steps after the change to leave out, only if asked."
+    )
     author: Reference | None = Field(default=None, description="User name or ID.")
     date: Reference | None = Field(default=None, description="Past date: 2024-05-03.")
     parent: Reference | None = Field(default=None, description='Page URL, title, ID or "none".')

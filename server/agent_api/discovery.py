@@ -58,6 +58,8 @@ class CommandDiscovery:
             return None
         if view.reviews:
             return self.settings.console.link("reviews", view.reviews[0].review_id)
+        if view.waiting_step and view.state == "AWAITING_APPROVAL":
+            return self.settings.console.link("approvals", view.waiting_step)
         if view.group and view.group.paused_at and view.state == "AWAITING_APPROVAL":
             return self.settings.console.link("approvals", view.group.paused_at)
         pending = view.approval.state == ApprovalState.PENDING and view.ending is None and not view.done

@@ -21,6 +21,7 @@ from server.agent_api._tool_texts import PROVISION as PROVISION
 from server.agent_api._tool_texts import QUERY as QUERY
 from server.agent_api._tool_texts import QUERY_WITHOUT_SITES as QUERY_WITHOUT_SITES
 from server.agent_api._tool_texts import ToolText as ToolText
+from server.agent_api._tool_texts import publish_schema
 from server.agent_api.arguments import (
     ProposeProvisioning,
     ProposePublish,
@@ -64,7 +65,17 @@ BUILT_IN: Final[Mapping[str, ProposeTool]] = {
 
 def propose_tools_for(known: catalog.Catalog, grants: Iterable[str]) -> tuple[ProposeTool, ...]:
     """Return the tools of the intents with those short names."""
-    return tuple(BUILT_IN.get(name) or _custom_tool(known.intents[grant_action_named(name).action]) for name in grants)
+    return tuple(_propose_tool(known, name) for name in grants)
+
+
+def _propose_tool(known: catalog.Catalog, grant: str) -> ProposeTool:
+    if grant not in BUILT_IN:
+        return _custom_tool(known.intents[grant_action_named(grant).action])
+    tool = BUILT_IN[grant]
+    steps = sorted({step.name for of_site in known.added_steps.by_site.values() for step in of_site})
+    if grant == GrantAction.PUBLISH and steps:
+        return replace(tool, text=replace(tool.text, input_schema=publish_schema(steps)))
+    return tool
 
 
 def _custom_tool(intent: catalog.CatalogEntry) -> ProposeTool:

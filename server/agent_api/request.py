@@ -34,7 +34,13 @@ MEDIA_TYPES: Final = {
 _VOLATILE: Final = frozenset(
     {"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of", "more_edits"}
 )
-_OMITTED_DEFAULTS: Final = {"take_over": False, "replace_scheduled": False, "unpublish": False, "show_sources": False}
+_OMITTED_DEFAULTS: Final = {
+    "take_over": False,
+    "replace_scheduled": False,
+    "unpublish": False,
+    "show_sources": False,
+    "skip_steps": [],
+}
 """Left out of the fingerprint, so that proposals stored without these arguments still deduplicate."""
 
 

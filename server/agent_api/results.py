@@ -20,7 +20,7 @@ from execution.text.timestamps import format_timestamp
 from server.agent_api.errors import Refusal
 
 if TYPE_CHECKING:
-    from execution.proposal import CommandView, StepView
+    from execution.proposal import CommandView, NestedSagaView, StepView
 
 CONCISE_CHARS_MAX: Final = 1_600
 STEPS_PER_PAGE: Final = 12
@@ -450,7 +450,7 @@ def full_status(view: CommandView) -> CommandStatus:
         fix=_fix_advice(view),
         next_version=view.next_version,
         warnings=list(view.warnings) or None,
-        nested_sagas=[Step(name=child.name, state=child.state) for child in view.nested_sagas] or None,
+        nested_sagas=[_nested_result(child) for child in view.nested_sagas] or None,
         calls=calls_by_state(view.group) if view.group else None,
         page_verified=view.page_verified,
         verified=None if view.reports_live else view.verified,
@@ -579,6 +579,10 @@ def _step_result(step: StepView, detailed: bool) -> Step:
         next_check_at=format_time(step.next_check_at_ms),
         key_strategy=step.key_strategy,
     )
+
+
+def _nested_result(child: NestedSagaView) -> Step:
+    return Step(name=child.name, state=child.state, resource_id=child.command_id, error_code=child.error_code)
 
 
 def _object_result(view: CommandView) -> Object | None:

@@ -296,6 +296,19 @@ def _validate_image_host(entry: str) -> str:
     return entry
 
 
+class StepSection(ConfigSection):
+    """A step that follows the site's publications under the article's approval. NAME is what pages and agents call it."""
+
+    intent: str | None = None
+    """The enabled intent that it runs, or `SERVER.TOOL` for a wrapped tool. The default is NAME."""
+    place: str | None = None
+    """The intent's place. Required if it has several."""
+    on: tuple[Literal["publication", "edit", "withdrawal"], ...] | None = Field(default=None, min_length=1)
+    """When it runs. By default a harmless intent follows all three, and any other only the first publication."""
+    arguments: dict[str, Any] = Field(default_factory=dict)
+    """The intent's arguments, with templates such as `${article.url}` and `${steps.NAME.id}`."""
+
+
 class SiteSection(TimeBoundedSection):
     """A WordPress site."""
 
@@ -341,6 +354,15 @@ class SiteSection(TimeBoundedSection):
     """Minimum risk class of publications on this site."""
     cloudflare: CloudflareSection | None = None
     """The Cloudflare cache in front of this site."""
+    steps: dict[str, StepSection] = Field(default_factory=dict, max_length=20)
+    """Steps that follow a publication, an edit or a withdrawal, by name."""
+
+    @field_validator("steps")
+    @classmethod
+    def _validate_step_names(cls, steps: dict[str, StepSection]) -> dict[str, StepSection]:
+        if not all(re.fullmatch(r"[a-z][a-z0-9_]{0,20}", name) for name in steps):
+            raise ValueError("a step's name has up to 21 characters from a-z, 0-9 and _, and starts with a letter")
+        return steps
 
     @field_validator("post_types")
     @classmethod

@@ -5,15 +5,15 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from pydantic import PydanticUserError
 
 from capabilities.details import GrantAction
-from execution.catalog import Catalog, CatalogEntry, DeferredIntent, ToolServer
+from execution.catalog import AddedStepSettings, AddedStepSupport, Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.policy.risk import RiskMinimum
 from execution.sagas._publish_settings import PublishSettings, SiteRules
@@ -54,7 +54,36 @@ def build_catalog(config: Config, *, skip_invalid: bool = False) -> Catalog:
             if not skip_invalid:
                 raise
             log.warning("continuing without the intent %s: %s", name, error)
-    return Catalog(intents, servers, deferred)
+    catalog = Catalog(intents, servers, deferred)
+    catalog.added_steps = _added_step_settings(config, catalog, skip_invalid=skip_invalid)
+    return catalog
+
+
+def _added_step_settings(config: Config, catalog: Catalog, *, skip_invalid: bool) -> AddedStepSettings:
+    """Steps that were approved earlier are rendered even if the home no longer has any."""
+    by_site = {}
+    for site in (name for name, section in config.settings.site.items() if section.steps):
+        from server.intents._added_steps import configured_steps
+
+        try:
+            by_site[site] = configured_steps(config, catalog, site)
+        except ConfigError as error:
+            if not skip_invalid:
+                raise
+            log.warning("continuing without the steps of %s: %s", site, error)
+    return AddedStepSettings(by_site=by_site, render=_render_templates)
+
+
+def _render_templates(templates: Any, scope: Mapping[str, Any]) -> Any:
+    from server.intents.declared.expressions import render_templates
+
+    return render_templates(templates, scope)
+
+
+def _load_article_steps() -> AddedStepSupport:
+    from execution.sagas.publishing._steps.added_steps import ArticleSteps
+
+    return ArticleSteps()
 
 
 def _built_in_intents(config: Config) -> list[_BuiltIn]:
@@ -96,13 +125,13 @@ def _load_publishing(config: Config) -> CatalogEntry:
 
     settings = publish_settings(config)
     reads = site_reads(lambda site: [config.site_password(site).value]) if settings.sites else ()
-    return replace(publish_intent(settings), grant="publish", reads=reads)
+    return replace(publish_intent(settings), grant="publish", reads=reads, added_steps=_load_article_steps)
 
 
 def _load_withdrawal(config: Config) -> CatalogEntry:
     from execution.sagas.withdrawal.saga import withdrawal_intent
 
-    return withdrawal_intent(publish_settings(config))
+    return replace(withdrawal_intent(publish_settings(config)), added_steps=_load_article_steps)
 
 
 def _load_provisioning(config: Config) -> CatalogEntry:

@@ -15,6 +15,7 @@ from execution.core._run_time import run_time_ms
 from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
 from execution.core.events import FactType, canonical
+from execution.core.follow_up import step_link_of
 from execution.core.frozen import fast_replace
 from execution.core.next_action import DecisionContext, open_review
 from execution.core.outcomes import (
@@ -144,14 +145,16 @@ def step_state(
     waited_s = outage_s(row, now_ms)
     window_open = waited_s < retry_window_s
     repeat, made = resend_policy(action, saga, row, now_ms), saga.attempts_of(row.command_id)
+    # No agent can correct an added step and propose it again, so an operator gets the chance to retry it.
+    needs_review = compensation or (step_link_of(saga.root) is not None and not nested.failure_boundary(saga, row))
     return StepState(
         effect=row.effect_class,
         repeat=repeat,
         key_expired=repeat is not action.repeat,
         retry=action.retry,
         looks_policy=looks_policy,
-        on_refused=OnRefused.REVIEW if compensation else step.on_refused,
-        on_exhausted=OnRefused.REVIEW if compensation else step.on_exhausted,
+        on_refused=OnRefused.REVIEW if needs_review else step.on_refused,
+        on_exhausted=OnRefused.REVIEW if needs_review else step.on_exhausted,
         observable=action.observe is not None,
         compensation=compensation,
         attempts=row.attempt_count - (attempts_lost_to_outage(saga, row, action.repeat) if window_open else 0),

@@ -33,6 +33,7 @@ from execution.core._plans import groups
 from execution.core.command import Command, SagaState
 from execution.core.definition import ApprovalGate, CheckGate, SagaDefinition, StepDefinition
 from execution.core.events import FactType
+from execution.core.follow_up import has_steps_to_run
 from execution.core.next_action import (
     UNSTARTED,
     WAITING,
@@ -42,6 +43,7 @@ from execution.core.next_action import (
     Execute,
     Next,
     Reconcile,
+    RunAddedSteps,
     VerifyReceipt,
     Wait,
     Watch,
@@ -82,7 +84,17 @@ def advance(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionCont
         if not isinstance(next_action, Wait) or not _is_due(next_action, at):
             break
         next_action = _advance_once(draft, definition, at)
-    return _wait_if_paused(draft, definition, next_action, at)
+    next_action = _wait_if_paused(draft, definition, next_action, at)
+    if isinstance(next_action, Wait) and not _is_due(next_action, at) and has_steps_to_run(draft.saga):
+        return _more_urgent_action(next_action, _advance_added_steps(draft.root, at))
+    return next_action
+
+
+def _advance_added_steps(root: Command, context: DecisionContext) -> Next:
+    """They get their turn whenever the saga's own steps have ended or must wait. The root holds their next poll."""
+    if root.next_retry_at_ms is not None and root.next_retry_at_ms > context.now_ms:
+        return Wait(until_ms=root.next_retry_at_ms)
+    return RunAddedSteps()
 
 
 def _is_due(wait: Wait, context: DecisionContext) -> bool:

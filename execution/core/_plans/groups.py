@@ -17,9 +17,10 @@ from execution.core._calls.tools import has_tool_error
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt, receipt_json
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, SagaDefinition
 from execution.core.events import canonical
+from execution.core.follow_up import has_steps_to_run
 from execution.core.next_action import steps_to_compensate
 from execution.core.outcomes import Receipt
-from execution.core.states import CompensationState, State
+from execution.core.states import Blocker, CompensationState, State
 
 GROUP: Final = "REMIT-PLAN"
 """The definition's name. The hyphen keeps it apart from every name that an intent can have."""
@@ -175,7 +176,9 @@ def outcome_of(call: SagaState) -> Outcome:
     unsettled = [row for row in call.members if call.open_attempts(row.command_id)]
     if root.state is State.SUCCESS:
         was_resent = any(len(call.effective_attempts(row.command_id)) > 1 for row in unsettled)
-        if was_resent and root.next_check_at_ms is not None:
+        # Added steps keep an article due until its plan ends, also once its recheck was left to an operator.
+        is_due_for_steps = Blocker.FINDING_OPEN in root.blocked_by and has_steps_to_run(call)
+        if was_resent and root.next_check_at_ms is not None and not is_due_for_steps:
             return Outcome.OPEN
         return Outcome.UNCERTAIN if has_tool_error(call) else Outcome.DONE
     if unsettled and root.next_check_at_ms is not None:

@@ -17,6 +17,7 @@ from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STAT
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
 from execution.core.command import Command, Review, SagaState
+from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate
 from execution.core.states import (
     CommandKind,
@@ -104,6 +105,10 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
         (ReviewKind.LATE_FACT, "approval_withdrawn"): (
             "An approval was withdrawn after the approved change had started. Decide whether to keep the "
             "change. If Remit can reverse it, its page in the console offers that."
+        ),
+        (ReviewKind.LATE_FACT, STEP_FAILED): (
+            "The step {source} after this change did not succeed, and the article stays as it is. The article's status "
+            "says how each step ended. Do by hand what is missing, then acknowledge."
         ),
         (ReviewKind.COMPENSATION_FAILED, "quiescence_unknown"): (
             "Step {step} must be rolled back, but an earlier request for it may still complete. Stop any old "

@@ -35,6 +35,7 @@ from server.agent_api.results import format_time
 from server.cli.output import render_fields, text_line
 
 if TYPE_CHECKING:
+    from server._approvals.added_steps import StepsView
     from server._approvals.search_view import SearchView
 
 _ASKS: Final = {
@@ -102,6 +103,7 @@ def render_approval(
         *_render_content(shown, whole=whole),
         *(_render_search(search) if search else ()),
         *(_render_revision(revision, whole=whole) if revision else ()),
+        *render_added_steps(shown.added_steps()),
         *render_cautions(shown),
         *render_summary(shown),
         *(text_line(f"\n{note}", "yellow") for note in shown.notes),
@@ -329,6 +331,19 @@ def _render_search(search: SearchView) -> Iterator[RenderableType]:
         yield text_line("\nSources:", "bold")
         yield quote_untrusted(search.sources, {})
         yield text_line(search.sources_note)
+
+
+def render_added_steps(added: StepsView | None) -> Iterator[RenderableType]:
+    """List each step that follows the article with what it sends."""
+    if added is None:
+        return
+    yield text_line(f"\n{added.heading}:", "bold")
+    for step in added.steps:
+        yield text_line(f"  {step.name} ({step.target}): {step.summary.rstrip('.')}. {step.note}")
+        if step.sends:
+            yield quote_untrusted([line for name, value in step.sends for line in f"{name}: {value}".split("\n")], {})
+    for sentence in added.left_out:
+        yield text_line(f"  {sentence}", "yellow")
 
 
 def render_cautions(shown: RequestScreen) -> Iterator[RenderableType]:

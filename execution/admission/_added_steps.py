@@ -1,0 +1,99 @@
+"""Freezes an article's added steps with its plan, and turns one of them into a proposal of its own intent."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from pydantic import ValidationError
+
+from execution.catalog import AddedStepSupport, Catalog, CatalogEntry, Plan
+from execution.core._person import access_signers_of, person_of
+from execution.core._plans.added_steps import AddedStep, in_starting_order
+from execution.core.command import Command, parse_params
+from execution.core.events import canonical, length_prefixed
+from execution.core.follow_up import ADDED_STEPS, SKIP_STEPS
+from execution.core.outcomes import Unprepared
+from execution.proposal import IntakeRefused, Proposal, Proposer
+
+_ARTICLE_ID_CHARS_MAX: Final = 16
+"""With the step's name and a hash, this keeps the object's ID within one resource segment."""
+
+
+def with_added_steps(catalog: Catalog, support: AddedStepSupport, proposal: Proposal, plan: Plan) -> Plan:
+    """Add the steps that can follow this proposal. Raises IntakeRefused if it leaves out an unknown one."""
+    configured = catalog.added_steps.by_site.get(proposal.site, ())
+    skipped = sorted(set(proposal.arguments.get(SKIP_STEPS, ())))
+    names = [step.name for step in configured]
+    if not set(skipped) <= set(names):
+        known = f"Its steps are: {', '.join(names)}." if names else "It has none. Remove the argument."
+        raise IntakeRefused("invalid_argument", field=SKIP_STEPS, detail=f"The site has no such step. {known}")
+    occasions = support.possible_occasions(plan.params)
+    steps = [asdict(step) for step in in_starting_order(configured) if occasions.intersection(step.occasions)]
+    if not steps:
+        return plan
+    return replace(plan, params={**plan.params, ADDED_STEPS: {"steps": steps, "skipped": skipped}})
+
+
+def step_proposal(
+    catalog: Catalog, step: AddedStep, scope: Mapping[str, Any], article_id: str, article_key: str
+) -> tuple[CatalogEntry, Proposal]:
+    """Return the step's intent and proposal. Raises IntakeRefused, whose detail completes "It is not sent, because".
+
+    The object comes from the article's key instead of the intent's own. The same article therefore never runs the step
+    twice, the next edit runs it again, and the proposals that agents make with that intent are unrelated to it.
+    """
+    intent = catalog.intents.get(step.intent)
+    if intent is None or intent.tool is None or step.place not in intent.places:
+        raise IntakeRefused("intent_not_configured", detail="its intent is no longer configured")
+    given = render_arguments(catalog, step, scope)
+    try:
+        if tool := catalog.server_tool(intent):
+            tool.check(given)
+            given = {"arguments": given}
+        arguments = intent.tool.arguments.model_validate_json(canonical(given), by_name=True)
+    except ValueError as error:
+        raise IntakeRefused("invalid_arguments", detail=f"its arguments are invalid ({_describe(error)})") from None
+    digest = hashlib.sha256(length_prefixed(article_key, step.name)).hexdigest()[:24]
+    object_id = f"{article_id[:_ARTICLE_ID_CHARS_MAX]}-{step.name}--{digest}"
+    return intent, replace(intent.tool.proposal(step.place, arguments), object_id=object_id, other_id="")
+
+
+def render_arguments(catalog: Catalog, step: AddedStep, scope: Mapping[str, Any]) -> dict[str, Any]:
+    """Fill in the step's templates. Raises IntakeRefused."""
+    try:
+        return dict(catalog.added_steps.render(dict(step.arguments), scope))
+    except Unprepared as error:
+        reason = getattr(error, "reason", error.code)
+        raise IntakeRefused("invalid_arguments", detail=f"its arguments cannot be filled in ({reason})") from None
+
+
+def _describe(error: ValueError) -> str:
+    """Name the argument and the rule. Pydantic's own text would also quote the value."""
+    if not isinstance(error, ValidationError):
+        return str(error).rstrip(".")
+    first = error.errors(include_input=False, include_url=False)[0]
+    message = first["msg"].removeprefix("Value error, ").rstrip(".")
+    return ": ".join(filter(None, (".".join(map(str, first["loc"])), message)))
+
+
+def step_proposer(article: Command, until_ms: int | None = None) -> Proposer:
+    """Return the article's proposer, so that whatever revokes or holds its access also stops the step.
+
+    The agent's token does not name the step's intent, so the grant has no details and covers only this command.
+    """
+    params = parse_params(article.params)
+    return Proposer(
+        **params["authority"],
+        principal=article.principal,
+        tenant=article.tenant,
+        decision_id=article.decision_id,
+        chain=tuple(params["chain"]),
+        approvals_required=params["approvals_required"],
+        four_eyes=params["four_eyes"],
+        person=person_of(article),
+        access_signers=access_signers_of(article),
+        grant_until_s=None if until_ms is None else max(until_ms // 1000, 1),
+    )

@@ -1,0 +1,247 @@
+"""Extends an article's approval to the commands of its added steps, and verifies that again before each write.
+
+As in a plan, the command gets an approval row that repeats the signatures, and neither that row nor its link to the
+article proves anything. Each fence verifies the signatures, plans the step again from the signed text, and compares
+that with the command. A command that is not covered asks a person.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final
+
+from execution.admission._added_steps import step_proposer
+from execution.admission.history import load_object_state
+from execution.catalog import Catalog
+from execution.core._plans.added_steps import ARTICLE, STEPS, Occasion, ShownStep, StepProgress
+from execution.core._plans.groups import APPROVAL_SUFFIX
+from execution.core._plans.references import is_usable
+from execution.core.command import Approval, SagaState, parse_receipt
+from execution.core.events import FactType
+from execution.core.follow_up import step_link_of
+from execution.core.next_action import Next
+from execution.core.outcomes import Receipt
+from execution.core.states import ApprovalState, AttemptCause, EffectClass, State
+from execution.core.unit_of_work import CommitUnit, UnitOfWork
+from execution.engine._added_step_preview import described_arguments, load_article_values, plan_step
+from execution.engine._group_approval import _frozen_values, _same
+from execution.engine._renewals import offer_renewal
+from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
+from execution.proposal import IntakeRefused
+from execution.store._commands import registry
+from execution.store._commands.added_steps import ListedSteps, load_listed_steps
+from execution.store._commands.groups import referable_results
+from execution.store._objects.undone import undone_by
+from execution.store.connection import Connection
+from execution.store.errors import CommandNotFound, FenceRefusalReason, FenceRefused
+from execution.store.incarnation import current_incarnation
+
+OUTDATED: Final = "article_changed"
+"""The error code of a step that was cancelled, because the article is no longer as the step would announce it."""
+_DIFFERS: Final = "it differs from what the approver of the article saw"
+_GIVEN: Final = (ApprovalState.APPROVED, ApprovalState.CONSUMED)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Evidence:
+    """What the journal offers as proof that a command is covered. `scope` has the values that its arguments read."""
+
+    article: SagaState
+    listed: ListedSteps
+    step: ShownStep
+    scope: Mapping[str, Any]
+    shown_article: Mapping[str, Any]
+
+
+async def approve_by_article(
+    leased: LeasedSaga, request: Approval, record: Callable[[UnitOfWork, Approval], None]
+) -> Next:
+    """Approve the step if the article's approval covers it. Otherwise ask a person, and record why."""
+
+    def read_journal(conn: Connection) -> tuple[_Evidence | None, str | None]:
+        found = _load_evidence(conn, leased.env.catalog, leased.saga)
+        return found, lapse_reason(conn, leased.env.catalog, found.article, found.listed) if found else None
+
+    evidence, lapse = await leased.env.store.hot(read_journal)
+    if lapse is not None:
+        return await leased.commit(partial(_cancel, lapse))
+    why: str | None = _DIFFERS
+    if evidence is not None:
+        why = await _coverage_problem(leased, evidence, request) or _reason_to_ask_again(leased, evidence)
+        if why is None:
+            return await leased.commit(partial(_approve, evidence.listed.approval, request, record))
+    request = await offer_renewal(leased, request)
+    reason = f"The article's approval does not cover this step: {why}."
+    return await leased.commit(lambda draft: record(draft, replace(request, reason=reason)))
+
+
+async def verify_article_approval(leased: LeasedSaga) -> tuple[str | None, Guard | None]:
+    """If the article's signatures cover the saga's first approval, return that approval's ID and the fence's guard."""
+    approval = next(iter(leased.saga.approvals), None)
+    if approval is None or not approval.approval_id.endswith(APPROVAL_SUFFIX) or not matches_shown_text(approval):
+        return None, None
+    catalog = leased.env.catalog
+    evidence = await leased.env.store.read_for_fence(lambda conn: _load_evidence(conn, catalog, leased.saga))
+    if evidence is None or approval.given != evidence.listed.approval.given:
+        return None, None
+    if await _coverage_problem(leased, evidence, approval) is not None:
+        return None, None
+    return approval.approval_id, partial(_recheck_before_sending, catalog, evidence, approval)
+
+
+def _recheck_before_sending(
+    catalog: Catalog, evidence: _Evidence, approval: Approval, conn: Connection, unit: CommitUnit
+) -> None:
+    if unit.fence is not None and unit.fence.approval_id != approval.approval_id:
+        return  # compensations, writes after the step's own pivot and those that a person approved go on
+    why = lapse_reason(conn, catalog, evidence.article, evidence.listed)
+    if why or is_withdrawn(conn, approval):
+        raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, (why or "taken_back",))
+
+
+def lapse_reason(conn: Connection, catalog: Catalog, article: SagaState, listed: ListedSteps) -> str | None:
+    """Return why no step of the article may be sent any more. A retry can come days after the publication."""
+    root = article.root
+    if listed.approval.state not in _GIVEN or is_withdrawn(conn, listed.approval):
+        return "the approval was withdrawn"
+    if undone_by(conn, root) is not None:
+        return "the change was undone"
+    state = load_object_state(conn, root.tenant, root.workflow_id)
+    is_live = state is not None and state.live
+    if listed.preview.occasion == Occasion.WITHDRAWAL:
+        return "the article is public again" if is_live else None
+    if not is_live or _final_values(catalog, article, listed) is None:
+        return "the article is not public"
+    return None
+
+
+def load_scope(
+    conn: Connection, catalog: Catalog, article: SagaState, listed: ListedSteps, step: ShownStep
+) -> dict[str, Any]:
+    """Return the values that the step's arguments read. Raises IntakeRefused if an earlier result lacks one."""
+    values = _final_values(catalog, article, listed) or listed.preview.article
+    commands = StepProgress.of(article.root).commands
+    results = {name: _result_of(conn, registry.load_saga(conn, commands[name])) for name in step.needs}
+    for _, name, *path in (each for each in step.reads if each[0] == STEPS):
+        value: Any = results[name]
+        for member in path:
+            value = value.get(member) if isinstance(value, dict) else None
+        # The approver has not seen it, so it may be an ID or a URL but not a text of any length.
+        if not is_usable(value):
+            detail = f"the result of {name} has no short text or number as {'.'.join(path)}"
+            raise IntakeRefused("reference_missing", detail=detail)
+    return {ARTICLE: load_article_values(conn, values), STEPS: results}
+
+
+def _result_of(conn: Connection, command: SagaState) -> dict[str, Any]:
+    """Merge the results of the command's steps, of which later ones win. A tool adds its `body` or `text`."""
+    merged: dict[str, Any] = {}
+    for result in reversed(referable_results(conn, command)[-1].values()):
+        output = result["output"] if isinstance(result["output"], dict) else {"output": result["output"]}
+        if "structured" in output:
+            output = {**output, "body": output["structured"]}
+        merged |= {**output, **result}
+    return merged
+
+
+def _final_values(catalog: Catalog, article: SagaState, listed: ListedSteps) -> Mapping[str, Any] | None:
+    """Return the signed values with the URL that the pivot gave the post, or None if it left the post hidden."""
+    root = article.root
+    definition = catalog.find_or_newest(root.command_type, root.definition_version)
+    support = None if definition is None else catalog.intents[definition.intent].added_steps
+    pivot = next((row for row in article.members if row.effect_class is EffectClass.PIVOT), None)
+    if support is None or pivot is None or pivot.state is not State.SUCCESS:
+        return None
+    receipt = parse_receipt(pivot.receipt) if pivot.receipt else Receipt(resource_id="")
+    return support().final_values(listed.preview.article, receipt)
+
+
+def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evidence | None:
+    """Return None unless the article lists this command as that of one of its approved steps."""
+    link = step_link_of(saga.root)
+    assert link is not None
+    try:
+        article = registry.load_saga(conn, link.command_id)
+        listed = load_listed_steps(conn, article)
+        if listed is None or StepProgress.of(article.root).commands[link.name] != saga.root.command_id:
+            return None
+        step = next(each for each in listed.preview.steps if each.name == link.name)
+        scope = load_scope(conn, catalog, article, listed, step)
+        shown_article = load_article_values(conn, listed.preview.article)
+    except (CommandNotFound, IntakeRefused, StopIteration, LookupError, TypeError, ValueError):  # erased or altered
+        return None
+    return _Evidence(article=article, listed=listed, step=step, scope=scope, shown_article=shown_article)
+
+
+async def _coverage_problem(leased: LeasedSaga, evidence: _Evidence, request: Approval) -> str | None:
+    """Return why the article's signatures do not cover the command, or None.
+
+    The approver's limits are those of the site. The operator who added the step made it a part of publishing there.
+    """
+    env, saga, step, listed = leased.env, leased.saga, evidence.step, evidence.listed
+    if approval_problem(listed.approval, listed.signed, env.approvers) is not None:
+        return "the article's signatures are not valid"
+    needed = approvers_needed(replace(saga, approvals=(*saga.approvals, request)))
+    if env.catalog.risk_minimum(saga.root).risk == "high" or len(listed.approval.given) < needed:
+        return "its system asks for an approval of its own"
+    root = evidence.article.root
+    try:
+        expected = await plan_step(env, root, step, evidence.scope, step_proposer(root))
+        shown = described_arguments(env.catalog, step, evidence.shown_article)
+    except IntakeRefused:
+        return _DIFFERS
+    intent = expected.intent
+    if intent.definition.version != step.definition or intent.policy(expected.plan.params) != step.policy_hash:
+        return "its intent or settings have changed since the article's approval was requested"
+    is_same_command = (saga.root.command_type, saga.root.definition_version, saga.root.idempotency_key) == (
+        intent.definition.name,
+        intent.definition.version,
+        expected.key.shown(),
+    )
+    if is_same_command and _same(_frozen_values(saga), expected.plan.params) and _same(shown, step.sends):
+        return None
+    return _DIFFERS
+
+
+def _reason_to_ask_again(leased: LeasedSaga, evidence: _Evidence) -> str | None:
+    """A step that had no command at the time of a backup has no row that a restore could mark as unknown."""
+    if leased.saga.approvals:
+        return "its own approval was withdrawn or has expired"
+    incarnation = current_incarnation(leased.env.store, leased.env.incarnation)
+    was_restored = any(
+        attempt.cause is AttemptCause.RECOVERY or attempt.incarnation != incarnation
+        for attempt in evidence.article.attempts
+    )
+    if was_restored and not evidence.step.is_harmless:
+        return "the journal was restored from a backup, so it may have been sent already. Check that before approving"
+    return None
+
+
+def _cancel(reason: str, draft: UnitOfWork) -> None:
+    if draft.root.ending is None:
+        body = {"code": OUTDATED, "by": "article", "reason": reason}
+        draft.note(draft.root.command_id, FactType.CANCEL_REQUESTED, body)
+        draft.set(draft.root.command_id, ending="cancelled", error_code=OUTDATED)
+
+
+def _approve(
+    signed: Approval, request: Approval, record: Callable[[UnitOfWork, Approval], None], draft: UnitOfWork
+) -> None:
+    approval = replace(
+        request.with_signatures(signed.given),
+        approval_id=request.approval_id + APPROVAL_SUFFIX,
+        state=ApprovalState.APPROVED,
+        decided_at_ms=draft.now_ms,
+    )
+    record(draft, approval)
+    body = {
+        "approval_id": approval.approval_id,
+        "content_hash": approval.content_hash,
+        "by": f"article:{signed.root_id}",
+        "signed_by": signed.decided_by,
+        "article_content_hash": signed.content_hash,
+    }
+    draft.note(request.command_id, FactType.APPROVED, body)

@@ -1,0 +1,162 @@
+"""Decides which of an article's added steps will run, and what its approver is told that each one sends."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, fields
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from execution.admission._added_steps import render_arguments, step_proposal, step_proposer
+from execution.admission._planner import Planner, business_key
+from execution.admission.history import was_ever_live
+from execution.admission.new_saga import ARTIFACT, PlannedProposal
+from execution.catalog import ArticleFacts, Catalog, CatalogEntry, PreviousVersion
+from execution.core._plans.added_steps import ARTICLE, SKIPPED, STEPS, AddedStep, Occasion, ShownStep, StepsPreview
+from execution.core.command import Command, StepContext
+from execution.core.follow_up import ADDED_STEPS
+from execution.core.identity import fingerprint, workflow_id
+from execution.core.outcomes import CannotTell
+from execution.proposal import IntakeRefused, Proposal, Proposer
+from execution.store._commands import artifacts
+from execution.store.connection import Connection
+
+if TYPE_CHECKING:
+    from execution.engine.leased_saga import WorkerContext
+
+_DESCRIPTIONS: Final = {"html": "(the article's HTML)", "picture": "(the article's featured image)"}
+"""What the page shows in place of the values that it has elsewhere."""
+
+
+async def preview_added_steps(
+    env: WorkerContext, root: Command, intent: CatalogEntry, context: StepContext, source: Mapping[str, Any] | Proposal
+) -> dict[str, Any] | CannotTell:
+    """Return a `StepsPreview` as JSON. `source` is the approval's subject, or the proposal of a call in a plan."""
+    assert intent.added_steps is not None, "only such an intent freezes steps"
+    support, frozen = intent.added_steps(), context.params[ADDED_STEPS]
+    steps = [AddedStep(**each) for each in frozen["steps"]]
+    wanted = {name for step in steps if step.name not in frozen["skipped"] for name in step.article_fields}
+    facts = await env.performer.read(support.read_article(env.performer.ports, context, source, wanted))
+    if isinstance(facts, CannotTell):
+        return facts
+
+    occasion = facts.occasion
+    if occasion == Occasion.PUBLICATION:
+        workflow = workflow_id(root.tenant, intent.object_kind, context.site, facts.values["id"])
+        if await env.store.hot(lambda conn: was_ever_live(conn, root.tenant, workflow)):
+            occasion = Occasion.EDIT
+    steps = [step for step in steps if occasion in step.occasions]
+    return asdict(await _preview(env, root, steps, frozen["skipped"], facts, occasion))
+
+
+async def _preview(
+    env: WorkerContext,
+    root: Command,
+    steps: Sequence[AddedStep],
+    skipped: Sequence[str],
+    facts: ArticleFacts,
+    occasion: str,
+) -> StepsPreview:
+    if facts.obstacle:
+        return StepsPreview(occasion=occasion, left_out={step.name: facts.obstacle for step in steps})
+    values = {**facts.values, "occasion": occasion}
+    article = await env.store.hot(partial(load_article_values, values=values))
+    shown: list[ShownStep] = []
+    left_out: dict[str, str] = {}
+    for step in steps:
+        missing = [name for name in step.needs if all(each.name != name for each in shown)]
+        if step.name in skipped:
+            left_out[step.name] = SKIPPED
+        elif missing:
+            left_out[step.name] = f"it needs the result of {missing[0]}, which is left out"
+        else:
+            try:
+                shown.append(await _show_step(env, root, step, article))
+            except IntakeRefused as refused:
+                left_out[step.name] = _why_refused(step, article, refused)
+    return StepsPreview(occasion=occasion, article=values, steps=shown, left_out=left_out)
+
+
+async def _show_step(env: WorkerContext, root: Command, step: AddedStep, article: Mapping[str, Any]) -> ShownStep:
+    """Raises IntakeRefused if the step could not be proposed. That is known only later if it uses a result."""
+    intent = env.catalog.intents.get(step.intent)
+    if intent is None or not step.needs:
+        intent = (await plan_step(env, root, step, {ARTICLE: article}, step_proposer(root))).intent
+    place = {"place": step.place}
+    return ShownStep(
+        **{each.name: getattr(step, each.name) for each in fields(AddedStep)},
+        summary=intent.definition.summary.strip().partition("\n")[0],
+        sends=described_arguments(env.catalog, step, article),
+        definition=intent.definition.version,
+        policy_hash=intent.policy(place),
+        needs_own_approval=intent.least(place).risk == "high",
+    )
+
+
+def _why_refused(step: AddedStep, article: Mapping[str, Any], refused: IntakeRefused) -> str:
+    if not article["picture"] and step.article_fields & {"picture", "picture_url"}:
+        return f"the article has no featured image that Remit can read, and {refusal_reason(refused)}"
+    return refusal_reason(refused)
+
+
+def refusal_reason(refused: IntakeRefused) -> str:
+    """Return a clause that says why the step cannot be proposed."""
+    if refused.detail[:1].islower():
+        return refused.detail
+    return f"its intent refuses it ({refused.detail.rstrip('.') or refused.code})"
+
+
+def load_article_values(conn: Connection, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values with the HTML in place of its reference. It is None if it was erased or altered."""
+    if not values["html"]:
+        return dict(values)
+    try:
+        stored = artifacts.get(conn, values["html"].removeprefix(ARTIFACT))
+    except ValueError:
+        stored = None
+    return {**values, "html": stored.content.decode() if stored and stored.content else None}
+
+
+def described_arguments(catalog: Catalog, step: AddedStep, article: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments as the approver sees them. Raises IntakeRefused."""
+    results: dict[str, Any] = {}
+    for _, name, *path in (each for each in step.reads if each[0] == STEPS):
+        table = results.setdefault(name, {})
+        for member in path[:-1]:
+            table = table.setdefault(member, {})
+        table[path[-1]] = f"(the {'.'.join(path)} from the step {name})"
+    described = {article[name]: text for name, text in _DESCRIPTIONS.items() if article[name]}
+    arguments = render_arguments(catalog, step, {ARTICLE: article, STEPS: results})
+    return {name: _with_descriptions(value, described) for name, value in arguments.items()}
+
+
+def _with_descriptions(value: Any, described: Mapping[str, str]) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_descriptions(member, described) for name, member in value.items()}
+    if isinstance(value, list):
+        return [_with_descriptions(member, described) for member in value]
+    if isinstance(value, str):
+        for text, description in described.items():
+            value = value.replace(text, description)
+    return value
+
+
+async def plan_step(
+    env: WorkerContext, root: Command, step: AddedStep, scope: Mapping[str, Any], proposer: Proposer
+) -> PlannedProposal:
+    """Plan the step's command. It has no history, because its key comes from `root`. Raises IntakeRefused."""
+    intent, proposal = step_proposal(env.catalog, step, scope, root.object_id, root.idempotency_key)
+    planner = Planner(env.store, env.catalog, env.clock)
+    proposal, sha256 = await planner.with_content(proposal)
+    proposal, plan = await planner.freeze(intent, proposal, proposer, sha256, PreviousVersion())
+    return PlannedProposal(
+        proposal=proposal,
+        proposer=proposer,
+        intent=intent,
+        key=business_key(intent, proposal, proposer),
+        fingerprint=fingerprint(proposal.arguments),
+        content_sha256=sha256,
+        previous=PreviousVersion(),
+        plan=plan,
+        windows=env.settings.windows.before_pivot(intent.definition, proposal.site),
+    )

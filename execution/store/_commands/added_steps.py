@@ -1,0 +1,53 @@
+"""Finds the approval that lists an article's added steps: its own, or that of the plan of which it is a call."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from sqlalchemy import Connection
+
+from execution.core._plans.added_steps import StepsPreview
+from execution.core._plans.groups import APPROVAL_SUFFIX, is_group, link_of, progress_of
+from execution.core.command import Approval, SagaState, parse_params
+from execution.core.follow_up import ADDED_STEPS
+from execution.store._commands import registry
+from execution.store._commands.groups import load_document
+from execution.store.errors import CommandNotFound
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedSteps:
+    """The steps that `approval`, a request of the command `signed`, shows. Its signatures are not verified here."""
+
+    preview: StepsPreview
+    approval: Approval
+    signed: SagaState
+
+
+def load_listed_steps(conn: Connection, article: SagaState) -> ListedSteps | None:
+    """Return what the article's latest approval request lists, or None if there is none or it cannot be read."""
+    if not article.approvals:
+        return None
+    approval = article.approvals[-1]
+    try:
+        if approval.approval_id.endswith(APPROVAL_SUFFIX):
+            return _listed_by_plan(conn, article)
+        preview = StepsPreview.of(parse_params(approval.subject)[ADDED_STEPS])
+    except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # erased or altered
+        return None
+    return ListedSteps(preview=preview, approval=approval, signed=article)
+
+
+def _listed_by_plan(conn: Connection, article: SagaState) -> ListedSteps | None:
+    """The call's own approval only repeats the plan's signatures, which do not cover its text."""
+    link = link_of(article.root)
+    if link is None or link.rollback:
+        return None
+    plan = registry.load_saga(conn, link.group_id)
+    progress, index = progress_of(plan), link.position - 1
+    approval = next(each for each in plan.approvals if each.approval_id == progress.approval_id)
+    document = load_document(conn, parse_params(approval.subject)["steps"][index]["preview"])
+    if document is None or not is_group(plan.root) or progress.calls[index] != article.root.command_id:
+        return None
+    preview = StepsPreview.of(document["preview"][ADDED_STEPS])
+    return ListedSteps(preview=preview, approval=approval.with_signatures(progress.signatures), signed=plan)

@@ -1,0 +1,189 @@
+"""Adds to the status of an article, or of a plan of edits, how each of the added steps is doing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from execution.core._calls.tools import TOOL_ERROR
+from execution.core._decisions.stale_gates import pivot_done
+from execution.core._plans.added_steps import SKIPPED, StepProgress
+from execution.core._plans.groups import progress_of
+from execution.core.command import SagaState
+from execution.core.follow_up import frozen_step_names, has_steps_to_run
+from execution.core.states import NOT_RUN, Blocker, State
+from execution.proposal import CommandView, NestedSagaView
+from execution.store._commands import registry
+from execution.store._commands.added_steps import load_listed_steps
+from execution.store.connection import Connection
+from execution.text._plurals import list_first, plural
+
+StatusOf = Callable[[str], CommandView]
+_NAMED_MAX: Final = 4
+_POLL_S: Final = 2.0
+_UNLISTED: Final = "no approval that Remit can read lists it"
+_VERIFIED: Final = "done and verified"
+_ACCEPTED: Final = "accepted, but not verified"
+_UNFINISHED: Final = "not finished"
+_NEEDS_PERSON: Final = "waiting for a person"
+_UNKNOWN: Final = "with an unknown outcome"
+_FAILED: Final = "failed"
+_STOPPED: Final = "stopped"
+_NOT_STARTED: Final = "not started"
+_COVERED: Final = "to follow"
+_LEFT_OUT: Final = "left out"
+_GAPS: Final = (_FAILED, _UNKNOWN, _STOPPED, _NOT_STARTED)
+_WORST_FIRST: Final = (_NEEDS_PERSON, *_GAPS, _UNFINISHED, _ACCEPTED, _VERIFIED, _COVERED, _LEFT_OUT)
+"""The order of the sentences, because an agent's message is cut at its end."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Step:
+    """`outcome` is one of the phrases above. `command` is the step's own status, and `reason` says why it has none."""
+
+    name: str
+    outcome: str
+    state: str
+    command: CommandView | None = None
+    reason: str = ""
+
+
+def with_added_steps(conn: Connection, view: CommandView, saga: SagaState, status_of: StatusOf) -> CommandView:
+    """Add an article's steps to its status."""
+    return _with_steps(view, _steps_of(conn, saga, status_of), is_running=has_steps_to_run(saga))
+
+
+def with_steps_of_calls(conn: Connection, view: CommandView, plan: SagaState, status_of: StatusOf) -> CommandView:
+    """Add the steps of a finished plan's edits to its status. They start only when the plan has ended."""
+    steps, is_running = [], False
+    for position, command_id in enumerate(progress_of(plan).calls, start=1):
+        call = registry.load_saga(conn, command_id)
+        if frozen_step_names(call.root) and pivot_done(call):
+            is_running = is_running or has_steps_to_run(call)
+            steps += [
+                replace(step, name=f"{step.name} of call {position}") for step in _steps_of(conn, call, status_of)
+            ]
+    return _with_steps(view, steps, is_running=is_running)
+
+
+def _steps_of(conn: Connection, article: SagaState, status_of: StatusOf) -> list[_Step]:
+    listed, progress = load_listed_steps(conn, article), StepProgress.of(article.root)
+    is_applied = pivot_done(article)
+    if not is_applied and (listed is None or article.root.ending is not None):
+        return []
+    if listed is None:
+        names = frozen_step_names(article.root)
+        left_out = {}
+        not_started = dict.fromkeys(names, _UNLISTED) | dict(progress.not_started)
+    else:
+        names = [step.name for step in listed.preview.steps]
+        left_out = dict(listed.preview.left_out)
+        not_started = dict(progress.not_started)
+
+    steps = []
+    for name in names:
+        if name in progress.commands:
+            command = status_of(progress.commands[name])
+            steps.append(_Step(name=name, outcome=_outcome_of(command), state=command.state, command=command))
+        elif name in not_started:
+            steps.append(_Step(name=name, outcome=_NOT_STARTED, state=NOT_RUN, reason=not_started[name]))
+        else:
+            steps.append(_Step(name=name, outcome=_UNFINISHED if is_applied else _COVERED, state=State.AUTHORIZED))
+    return steps + [_Step(name=name, outcome=_LEFT_OUT, state=NOT_RUN, reason=why) for name, why in left_out.items()]
+
+
+def _outcome_of(command: CommandView) -> str:
+    if not command.done:
+        return _NEEDS_PERSON if _needs_person(command) else _UNFINISHED
+    if command.state == State.SUCCESS and command.ending == "completed":
+        return _VERIFIED if command.verified else _ACCEPTED
+    if command.state != TOOL_ERROR and command.answers.executed == "unknown":
+        return _UNKNOWN
+    if command.ending in ("cancelled", "revoked", "rejected", "approval_expired"):
+        return _STOPPED
+    return _FAILED
+
+
+def _needs_person(command: CommandView) -> bool:
+    return command.waiting_for is not None and command.waiting_for.needs_person
+
+
+def _with_steps(view: CommandView, steps: Sequence[_Step], *, is_running: bool) -> CommandView:
+    commands = {step.name: step.command for step in steps if step.command is not None}
+    messages = (replace(each, step=name) for name, command in commands.items() for each in command.messages)
+    results = {name: dict(command.results) for name, command in commands.items() if command.results}
+    view = replace(
+        view.with_notes(*_sentences(steps)),
+        nested_sagas=(*view.nested_sagas, *map(_nested_view, steps)),
+        warnings=(*filter(None, map(_warning, steps)), *view.warnings),
+        messages=(*view.messages, *messages),
+        results={**view.results, **results},
+    )
+    unfinished = [command for command in commands.values() if not command.done]
+    if is_running or unfinished:
+        return _while_running(view, unfinished)
+    if view.ending == "completed" and any(step.outcome in _GAPS for step in steps):
+        return replace(view, ending="completed_with_gaps")
+    return view
+
+
+def _while_running(view: CommandView, unfinished: Sequence[CommandView]) -> CommandView:
+    """The article waits for whatever its steps wait for, unless it has something of its own to report."""
+    reviews = tuple(review for command in unfinished for review in command.reviews)
+    unknown = tuple(name for command in unfinished for name in command.answers.unknown)
+    answers = replace(view.answers, unknown=(*view.answers.unknown, *unknown), resumable=True, direction="forward")
+    view = replace(view, reviews=(*view.reviews, *reviews), answers=answers)
+    if not view.done:
+        return view
+    view = replace(view, answers=replace(answers, retry_safe="automatic"))
+    view = replace(view, done=False, state=State.RUNNING, next_action="wait", next_poll_after_s=_POLL_S)
+    waiting = [command for command in unfinished if command.waiting_for is not None]
+    current = next(filter(_needs_person, waiting), None) or next(iter(waiting), None)
+    if current is None:
+        return view
+    is_own_state = current.state in (
+        State.SUCCESS,
+        State.FAILED,
+        State.COMPENSATED,
+        State.QUEUED,
+        Blocker.AWAITING_TURN,
+    )
+    return replace(
+        view,
+        state=view.state if is_own_state else current.state,
+        next_action="wait" if current.next_action == "wait" else "tell_user",
+        next_poll_after_s=current.next_poll_after_s,
+        waiting_for=current.waiting_for,
+        waiting_step=current.command_id,
+        answers=replace(view.answers, human=current.answers.human, retry_safe=current.answers.retry_safe),
+    )
+
+
+def _sentences(steps: Sequence[_Step]) -> list[str]:
+    """Return one sentence for each outcome, such as "Steps done and verified: purge, wechat."."""
+    sentences = []
+    for outcome in _WORST_FIRST:
+        names = [step.name for step in steps if step.outcome == outcome]
+        if names:
+            sentences.append(f"{plural('Step', len(names))} {outcome}: {list_first(names, _NAMED_MAX)}.")
+    return sentences
+
+
+def _warning(step: _Step) -> str:
+    if step.command is None:
+        return f"The step {step.name} does not run, because {step.reason}." if step.reason not in ("", SKIPPED) else ""
+    is_on_its_way = step.outcome == _UNFINISHED and step.command.waiting_for is None
+    if is_on_its_way or step.outcome in (_VERIFIED, _ACCEPTED):
+        return ""
+    why_manual = step.command.approval.why_manual or ""
+    return (
+        f"{step.command.message_parts.text(f'The step {step.name} ({step.command.command_id})')} {why_manual}".strip()
+    )
+
+
+def _nested_view(step: _Step) -> NestedSagaView:
+    view = NestedSagaView(name=step.name, state=step.state, on_failure="continue", steps=())
+    if step.command is None:
+        return view
+    return replace(view, command_id=step.command.command_id, error_code=step.command.error_code)

@@ -1,0 +1,77 @@
+"""What an article's approver is shown of the steps that follow it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from execution.core._plans.added_steps import Occasion, ShownStep, StepsPreview
+
+_HEADINGS: Final[Mapping[str, str]] = {
+    Occasion.PUBLICATION: "Sent after the publication",
+    Occasion.EDIT: "Sent after the change",
+    Occasion.WITHDRAWAL: "Sent after the withdrawal",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepView:
+    """One step. `target` names its intent, `sends` has a row for each value, and `note` says how final it is."""
+
+    name: str
+    summary: str
+    target: str
+    sends: list[tuple[str, str]]
+    note: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepsView:
+    """The steps in their order, and a sentence for each one that does not run."""
+
+    heading: str
+    steps: list[StepView]
+    left_out: list[str]
+    has_final_step: bool
+
+
+def steps_view(signed: Mapping[str, Any]) -> StepsView | None:
+    """Describe the signed steps. Return None if none was configured for this occasion."""
+    preview = StepsPreview.of(signed)
+    if not preview.steps and not preview.left_out:
+        return None
+    return StepsView(
+        heading=_HEADINGS.get(preview.occasion, "Sent afterwards") if preview.steps else "Nothing is sent afterwards",
+        steps=[_step_view(step) for step in preview.steps],
+        left_out=[f"{name} is not sent, because {reason}." for name, reason in preview.left_out.items()],
+        has_final_step=not all(step.is_harmless for step in preview.steps),
+    )
+
+
+def _step_view(step: ShownStep) -> StepView:
+    intent = step.intent.removeprefix("propose_")
+    note = "Safe to repeat." if step.is_harmless else "Withdrawing the article does not recall it."
+    if step.needs_own_approval:
+        note += " Its system is rated high-risk, so it asks for an approval of its own."
+    return StepView(
+        name=step.name,
+        summary=step.summary,
+        target=intent if step.place == "default" else f"{intent} on {step.place}",
+        sends=[row for name, value in step.sends.items() for row in _rows(name, value)],
+        note=note,
+    )
+
+
+def _rows(name: str, value: Any) -> Iterator[tuple[str, str]]:
+    if isinstance(value, dict) and value:
+        for key, member in value.items():
+            yield from _rows(f"{name}.{key}", member)
+    elif isinstance(value, list) and value:
+        for member in value:
+            yield from _rows(name, member)
+    elif isinstance(value, str) and value:
+        yield name, value
+    else:
+        yield name, json.dumps(value)
