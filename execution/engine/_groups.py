@@ -380,7 +380,7 @@ def _next_proposal(catalog: Catalog, now: _Situation, link: GroupLink, conn: Con
         raise IntakeRefused(NOT_UNDOABLE)
     else:
         proposal = intent.undo.proposal(conn, registry.load_saga(conn, now.progress.calls[link.position - 1]))
-    # Steps start only once the plan has ended, so an edit that is rolled back has sent nothing that its undo must correct.
+    # Added steps start only once the plan has ended, so a rollback has nothing of theirs to correct.
     added_steps = {} if link.rollback else call.params.get(ADDED_STEPS, {})
     return call, replace(proposal, correlation_id=link.group_id, added_steps=added_steps)
 

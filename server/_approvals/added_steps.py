@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.core._plans.added_steps import Occasion, ShownStep, StepsPreview
@@ -14,6 +14,7 @@ _HEADINGS: Final[Mapping[str, str]] = {
     Occasion.EDIT: "Sent after the change",
     Occasion.WITHDRAWAL: "Sent after the withdrawal",
 }
+_NOTHING_SENT: Final = "Nothing is sent afterwards"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,10 +44,29 @@ def steps_view(signed: Mapping[str, Any]) -> StepsView | None:
     if not preview.steps and not preview.left_out:
         return None
     return StepsView(
-        heading=_HEADINGS.get(preview.occasion, "Sent afterwards") if preview.steps else "Nothing is sent afterwards",
+        heading=_HEADINGS.get(preview.occasion, "Sent afterwards") if preview.steps else _NOTHING_SENT,
         steps=[_step_view(step) for step in preview.steps],
         left_out=[f"{name} is not sent, because {reason}." for name, reason in preview.left_out.items()],
         has_final_step=not all(step.is_harmless for step in preview.steps),
+    )
+
+
+def steps_of_calls(signed: Mapping[int, Mapping[str, Any]]) -> StepsView | None:
+    """Describe the steps of a plan's edits, by their positions. Each step is listed once, with the values of all."""
+    views = {position: view for position, each in signed.items() if (view := steps_view(each))}
+    if not views:
+        return None
+    steps: dict[tuple[str, str], StepView] = {}
+    for position, view in views.items():
+        for step in view.steps:
+            listed = steps.setdefault((step.name, step.target), replace(step, sends=[]))
+            rows = [(f"call {position}, {name}", value) for name, value in step.sends]
+            listed.sends.extend(rows or [(f"call {position}", "no arguments")])
+    return StepsView(
+        heading="Sent after the plan, for each change that stays" if steps else _NOTHING_SENT,
+        steps=list(steps.values()),
+        left_out=[f"Call {position}: {sentence}" for position, view in views.items() for sentence in view.left_out],
+        has_final_step=any(view.has_final_step for view in views.values()),
     )
 
 

@@ -17,6 +17,7 @@ from server._approvals.plan_summary import PlanSummary, summarize_plan
 from server._approvals.request import SAME_VALUES_HEADING, CustomApprovalScreen, _exact_rows
 
 if TYPE_CHECKING:
+    from server._approvals.added_steps import StepsView
     from server._approvals.post_edits import PostEdit
 
 _LEFT_NAMED_MAX: Final = 3
@@ -62,6 +63,14 @@ class PlanApprovalScreen(CustomApprovalScreen):
         from server._approvals.post_edits import post_edit
 
         return {call.position: edit for call in self.group.calls if (edit := post_edit(call))}
+
+    def added_steps(self) -> StepsView | None:
+        signed = {call.position: call.added_steps for call in self.group.calls if call.added_steps}
+        if not signed:
+            return None
+        from server._approvals.added_steps import steps_of_calls
+
+        return steps_of_calls(signed)
 
     def what_stays(self) -> str:
         """For the undo of a plan, return one sentence on the calls that it leaves as they are."""

@@ -346,6 +346,11 @@ class RequestScreen:
 
         return steps_view(self.subject[ADDED_STEPS])
 
+    def added_step_names(self) -> list[str]:
+        """Name those steps, for a list that has no room for their values."""
+        added = self.added_steps()
+        return [step.name for step in added.steps] if added else []
+
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""
         return ()
@@ -462,7 +467,8 @@ class ApprovalScreen(RequestScreen):
         """Whether it has a risk or a picture without a copy. Additions do not count: many plugins add to every post."""
         cautions = self.cautions().keys() - {_CAUTIONS["additions"]}
         unseen = any(one["use"] != "featured" and not one["sha256"] for one in self.subject.get("pictures", ()))
-        return bool(cautions or self.subject.get("removed") or unseen)
+        added = self.added_steps()
+        return bool(cautions or self.subject.get("removed") or unseen or (added and added.has_final_step))
 
     def search(self) -> SearchView | None:
         from execution.ports._site_parts import PART_NAMES

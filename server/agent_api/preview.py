@@ -20,6 +20,7 @@ from execution.catalog import Catalog
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import Command
 from execution.core.definition import ApprovalGate, Part, SagaDefinition, StepDefinition
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.identity import BusinessKey
 from execution.core.windows import ActiveFreeze
 from execution.ports import Ports
@@ -183,10 +184,25 @@ def preview_of(plan: PlanSummary, *, content_bytes: int | None = None, detailed:
         approval=Approval(required=bool(plan.approvals), state="NOT_REQUESTED"),
         gives_way=[_version_label(root) for root in plan.giving_way] or None,
         pivot=pivot.name if pivot else None,
-        steps=[_planned_step(part, plan.key, detailed) for part in plan.parts],
+        steps=[*(_planned_step(part, plan.key, detailed) for part in plan.parts), *_added_steps(plan.params)],
         notes=list(plan.notes) or None,
     )
     return ToolPreview(**dict(preview), message_parts=message) if is_of_tools else preview
+
+
+def _added_steps(params: Mapping[str, Any]) -> list[PlannedStep]:
+    """Only the site can tell on which occasion the proposal turns out to run, so each step names its own."""
+    frozen = params.get(ADDED_STEPS, {})
+    return [
+        PlannedStep(
+            name=step["name"],
+            system=step["intent"].removeprefix("propose_").partition(".")[0],
+            effect="RETRYABLE" if step["is_harmless"] else "IRREVERSIBLE",
+            summary=f"added by the operator, for a public post: {', '.join(step['occasions'])}",
+        )
+        for step in frozen.get("steps", ())
+        if step["name"] not in frozen["skipped"]
+    ]
 
 
 def _preview_message(plan: PlanSummary) -> PreviewMessage:

@@ -297,7 +297,7 @@ def _validate_image_host(entry: str) -> str:
 
 
 class StepSection(ConfigSection):
-    """A step that follows the site's publications under the article's approval. NAME is what pages and agents call it."""
+    """A step that follows the site's publications under the article's approval. Pages and agents call it NAME."""
 
     intent: str | None = None
     """The enabled intent that it runs, or `SERVER.TOOL` for a wrapped tool. The default is NAME."""

@@ -76,7 +76,7 @@ class Newsroom:
 
 
 @contextlib.asynccontextmanager
-async def newsroom(home, url, user, password, site_settings=""):
+async def newsroom(home, url, user, password, site_settings="", *, is_started=True):
     desk = furnish(home, installation="test", url=url, smtp_port=1, user=user)
     desk.settings.write_text(desk.settings.read_text().partition("[publications]")[0])
     desk.rewrite("[site.blog]", f"[site.blog]\n{site_settings}")
@@ -86,7 +86,8 @@ async def newsroom(home, url, user, password, site_settings=""):
         room = Newsroom(desk, await stack.enter_async_context(person), stack)
         desk.create_journal()
         room.issued = await room.token("--site blog")
-        await room.start()
+        if is_started:
+            await room.start()
         yield room
 
 

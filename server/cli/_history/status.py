@@ -278,22 +278,29 @@ def describe_wait(waiting: WaitingFor) -> str:
 
 def render_steps(view: CommandView) -> RenderableType:
     """Format the steps. AUTHORIZED is shown as "not started", so that it is not mistaken for an approval."""
+    added = [child for child in view.nested_sagas if not child.steps]
     if view.group is not None:
         calls = [(call.position, call.title, call.state, call.command_id, call.error_code) for call in view.group.calls]
-        return render_table(["call", "what", "state", "command", "error"], calls)
+        steps = [("", child.name, _shown_state(child.state), child.command_id, child.error_code) for child in added]
+        return render_table(["call", "what", "state", "command", "error"], [*calls, *steps])
     rows = [
         (
             " / ".join(
                 (*(child.name for child in view.nested_sagas if step.name in child.steps), _step_label(view, step.name))
             ),
-            "not started" if step.state == "AUTHORIZED" else step.state,
+            _shown_state(step.state),
             step.attempts,
             _step_reference(view, step),
             step.error_code,
         )
         for step in view.steps
     ]
-    return render_table(["step", "state", "attempts", "reference", "error"], rows)
+    later = [(child.name, _shown_state(child.state), None, child.command_id, child.error_code) for child in added]
+    return render_table(["step", "state", "attempts", "reference", "error"], [*rows, *later])
+
+
+def _shown_state(state: str) -> str:
+    return "not started" if state == "AUTHORIZED" else state
 
 
 def _step_label(view: CommandView, name: str) -> str:
@@ -389,6 +396,8 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
             f"{view.command_id}` (revocation)"
         )
         return f"Run `remit freeze ls` to see what blocks the command, then {ways}."
+    if view.waiting_step:
+        return f"Run `remit why {view.waiting_step}` for the step that has not finished."
     if "AWAITING_AUTHORIZATION" in (*view.blockers, view.state):
         return f"Run `remit reauthorize {view.command_id}` or `remit cancel {view.command_id}`."
     if waiting := view.command_id if _awaits_approval(view) else _call_awaiting_approval(view):

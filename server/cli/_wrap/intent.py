@@ -96,7 +96,7 @@ def check(
         str | None, typer.Option(help="With --arguments: the place to read, if there are several.")
     ] = None,
 ) -> int:
-    """Validate intents and their settings, or try one's reads.
+    """Validate intents, their settings and the sites' steps, or try one intent's reads.
 
     Only --arguments contacts a system. It shows the page that an approver would get, and writes nothing.
     """
@@ -118,8 +118,27 @@ def check(
             shown += [text_line(f"error: {each['error']['message'].rstrip('.')}. {each['error']['fix']}", "red")]
         shown += [text_line("")]
     valid = all(each["valid"] for each in described)
-    Output(as_json).show({"valid": valid, "intents": described}, *shown[:-1])
+    added = _added_steps(home) if valid and not targets else []
+    for step in added:
+        said = f"The step {step['name']} of {step['site']} runs {step['intent']} after: {', '.join(step['on'])}."
+        shown += [text_line(said, "bold"), text_line("")]
+    document = {"valid": valid, "intents": described, **({"added_steps": added} if added else {})}
+    Output(as_json).show(document, *shown[:-1])
     return ExitCode.OK if valid else ExitCode.FAILED
+
+
+def _added_steps(home: Path | None) -> list[dict[str, Any]]:
+    """Describe the steps that follow the sites' publications. Raises ConfigError if one is invalid."""
+    from server.intents.registry import build_catalog
+
+    config = load_config(home)
+    if not any(site.steps for site in config.settings.site.values()):
+        return []
+    return [
+        {"site": site, "name": step.name, "intent": step.intent.removeprefix("propose_"), "on": list(step.occasions)}
+        for site, steps in build_catalog(config).added_steps.by_site.items()
+        for step in steps
+    ]
 
 
 def _try_reads(

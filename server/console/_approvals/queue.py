@@ -154,7 +154,9 @@ async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScre
     if isinstance(shown, approvals.CustomApprovalScreen) and (summary := summarize_call(shown)).has_unshown:
         return f"{summary.counts} This list cannot show them all."
     if not change and shown.needs_own_page():
-        headings = (f"{risk.heading}." for risk in risks_of(shown))
+        headings = [f"{risk.heading}." for risk in risks_of(shown)]
+        if (added := shown.added_steps()) and added.has_final_step:
+            headings.append(f"It is followed by {', '.join(shown.added_step_names())}.")
         return " ".join(headings) or "It has details that this list cannot show."
     others = (rows for heading, rows in shown.sections().items() if heading not in ("Arguments", "Steps"))
     size = sum(len(name) + len(text) for rows in others for name, text in rows) + (change.size if change else 0)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from execution.core.command import SagaState
+from execution.core.command import SagaState, parse_params
+from execution.core.follow_up import ADDED_STEPS
 from execution.sagas.publishing._planning.edit_undo import receipt_of
 from execution.sagas.publishing._site.target import PUBLISH
 from execution.sagas.publishing._steps.mail import NOTIFY
@@ -22,6 +23,7 @@ def lasting_effects(original: SagaState, params: PublishParams) -> list[str]:
         effects.append(f"The call of the webhook {params.webhook} cannot be recalled.")
     if NEW_CATEGORIES in receipt_of(original, TERMS).data:
         effects.append("New categories stay on the site.")
+    effects += [f"Whatever the step {name} has sent cannot be recalled." for name in _final_added_steps(original)]
     if params.edit and "status" not in params.named:
         return effects
     if receipt_of(original, PUBLISH).data.get("status") == "publish":
@@ -44,6 +46,12 @@ def outdated_records(original: SagaState) -> list[str]:
         RECORD: "The publications table still lists the article as published.",
     }
     return [sentence for step, sentence in records.items() if _was_attempted(original, step)]
+
+
+def _final_added_steps(original: SagaState) -> list[str]:
+    """This reads what was approved, because the undo must be the same proposal however far those steps have got."""
+    subject = parse_params(original.approvals[-1].subject) if original.approvals else {}
+    return [step["name"] for step in subject.get(ADDED_STEPS, {}).get("steps", ()) if not step["is_harmless"]]
 
 
 def _was_attempted(saga: SagaState, prefix: str) -> bool:

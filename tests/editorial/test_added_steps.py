@@ -1,0 +1,309 @@
+"""Steps that an operator adds after a publication, an edit or a withdrawal."""
+
+import json
+
+import pytest
+
+from server.console.app import console_app
+from tests.server.console.visitor import Visitor, text
+from tests.support.added_steps import chain_at, states
+from tests.support.wordpress.editing import MARCH, TYPO
+
+
+@pytest.fixture
+async def chain(tmp_path):
+    async with chain_at(tmp_path) as made:
+        yield made
+
+
+def swap(old, new):
+    return {"replacements": [{"old": old, "new": new}]}
+
+
+def sent_after(shown):
+    return [step["name"] for step in shown["subject"].get("added_steps", {}).get("steps", ())]
+
+
+async def test_one_approval_covers_the_steps_of_each_occasion(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    url = f"{chain.room.sandbox.url}/fair/"
+
+    proposed = await chain.article("fair", title="Fair & <market>")
+    assert "Steps to follow: indexnow, mastodon." in proposed["say_to_user"]
+    page, terminal = await chain.screens(proposed)
+    assert "Sent after the publication" in page
+    assert "Fair &amp; &lt;market&gt;<br>" in page
+    assert f"indexnow (indexnow.announce): Tell the search engines" in terminal
+    assert f"| urls: {url}" in terminal
+    assert f"| text: Fair & <market> | {url}" in terminal
+    assert (chain.engines.announced, chain.social.posted) == ([], [])
+
+    done = await chain.run(proposed)
+    assert (done["state"], done["done"], done["live"]) == ("SUCCESS", True, True), done
+    assert states(done) == {"indexnow": "SUCCESS", "mastodon": "SUCCESS"}
+    assert "Steps accepted, but not verified: indexnow, mastodon." in done["say_to_user"]
+    assert (chain.engines.announced, chain.social.statuses) == ([[url]], [f"Fair & <market>\n{url}"])
+
+    edited = await chain.run(await chain.edit(url, **swap("3 May", "4 May")))
+    moved = await chain.run(await chain.edit(url, slug="market"))
+    new_url = moved["url"]
+    assert states(edited) == states(moved) == {"indexnow": "SUCCESS"}
+    await chain.run(await chain.room.propose(undo=moved["command_id"]))
+    await chain.run(await chain.edit(url, unpublish=True))
+    again = await chain.run(await chain.edit(url.removesuffix("fair/") + "?p=1", status="publish"))
+    assert states(again) == {"indexnow": "SUCCESS"}
+    assert chain.engines.announced == [[url], [url], [new_url, url], [url, new_url], [url], [url]]
+    assert len(chain.social.posted) == 1
+    assert chain.sql("SELECT facts FROM reviews") == []
+
+    visitor = Visitor(console_app(chain.room.at))
+    await visitor.logs_in()
+    step_id = done["nested_sagas"][1]["resource_id"]
+    assert "Steps after the change 1 indexnow done 2 mastodon done" in text(
+        await visitor.get(f"/commands/{done['command_id']}")
+    )
+    assert "a step after a change of an article" in text(await visitor.get(f"/commands/{step_id}"))
+    assert step_id in (await chain.room.desk.asks("status", done["command_id"], as_json=False)).stdout
+    await chain.room.remit("verify")
+
+
+async def test_nothing_is_sent_for_a_post_that_readers_cannot_see(chain):
+    await chain.restart(chain.mastodon().replace("arguments =", 'on = ["publication", "edit", "withdrawal"]\narguments ='))
+    draft = await chain.article("plums", status="draft")
+    assert "added_steps" not in (await chain.shown(draft))["subject"]
+    await chain.run(draft)
+    for hidden in ({"status": "private"}, {"password": "secret"}, {"status": "future", "date_gmt": MARCH}):
+        post = await chain.post(**hidden)
+        proposed = await chain.edit(post, **TYPO)
+        assert sent_after(await chain.shown(proposed)) == []
+        assert (await chain.run(proposed))["state"] == "SUCCESS"
+    unscheduled = await chain.run(await chain.edit(post, unpublish=True))
+    assert "The step mastodon does not run, because the post is not public." in unscheduled["warnings"]
+    assert chain.social.posted == []
+
+    done = await chain.run(await chain.article("plums", version=2))
+    assert chain.social.statuses == [f"Fair\n{done['url']}"]
+
+
+async def test_an_agent_can_leave_a_step_out_and_cannot_add_one(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    refused = await chain.article("figs", skip_steps=["telegram"])
+    assert (refused["code"], refused["field"]) == ("invalid_argument", "skip_steps")
+    assert "mastodon, indexnow" in refused["fix"]
+    assert (await chain.article("figs", steps=["mastodon"]))["code"] == "unknown_argument"
+    assert "command_id" not in await chain.room.call("propose_mastodon", {"text": "Hello"})
+
+    preview = await chain.article("figs", skip_steps=["mastodon"], preview=True)
+    assert preview["steps"][-1]["name"] == "indexnow"
+    proposed = await chain.article("figs", skip_steps=["mastodon"])
+    for screen in await chain.screens(proposed):
+        assert "mastodon is not sent, because the agent left it out." in screen
+    done = await chain.run(proposed)
+    assert (done["state"], states(done)) == ("SUCCESS", {"indexnow": "SUCCESS", "mastodon": "NOT_RUN"})
+    assert (len(chain.engines.announced), chain.social.posted) == (1, [])
+
+
+async def test_earlier_proposals_neither_gain_a_step_nor_stop(chain):
+    await chain.restart()
+    posts = [await chain.post() for _ in range(2)]
+    edits = [(await chain.room.query(post=str(post)))["edit"]["arguments"] | TYPO for post in posts]
+    waiting, plan, approved = (
+        await chain.article("figs"),
+        await chain.room.propose(**edits[0], more_edits=edits[1:]),
+        await chain.article("pears"),
+    )
+    await chain.stop()
+    await chain.sign(approved)
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    for done in (await chain.rested(approved), await chain.run(waiting), await chain.run(plan)):
+        assert (done["state"], done["done"], states(done)) == ("SUCCESS", True, {}), done
+    assert (chain.engines.announced, chain.social.posted) == ([], [])
+
+    later = await chain.article("plums")
+    await chain.restart(chain.mastodon().partition("[site")[0])
+    done = await chain.run(later)
+    assert (done["live"], states(done)) == (True, {"indexnow": "NOT_RUN", "mastodon": "SUCCESS"}), done
+    assert "The step indexnow does not run, because its intent is no longer configured." in done["warnings"]
+    assert done["state"] == "NEEDS_REVIEW"
+    assert (await chain.rule(later, "continue"))["done"]
+
+
+async def test_a_refused_step_opens_a_review_and_holds_nothing_else(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    chain.engines.fail_next(422, {"errorCode": "InvalidRequestParameters"})
+    first = await chain.article("fair")
+    await chain.sign(first)
+    await chain.until(first, lambda view: view.nested_sagas[1].state == "SUCCESS")
+    stuck = await chain.rested(first)
+    assert (stuck["state"], stuck["live"], stuck["done"]) == ("NEEDS_REVIEW", True, False), stuck
+    assert "Step waiting for a person: indexnow." in stuck["say_to_user"]
+    assert (await chain.room.desk.asks("status", first["command_id"])).code == 5
+
+    assert (await chain.run(await chain.edit(stuck["url"], **swap("3 May", "4 May"))))["state"] == "SUCCESS"
+    done = await chain.rule(first, "continue")
+    assert (done["state"], done["done"], states(done)["indexnow"]) == ("SUCCESS", True, "SUCCESS"), done
+    assert (len(chain.engines.announced), len(chain.social.posted)) == (2, 1)
+
+
+async def test_a_lost_response_is_resent_only_if_that_is_harmless(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    chain.engines.lose_next_response()
+    chain.social.lose_next_response()
+    proposed = await chain.article("fair")
+    await chain.sign(proposed)
+    view = await chain.until(proposed, lambda view: view.nested_sagas[0].state == "SUCCESS" and view.reviews)
+    assert (view.live, view.done, [review.kind for review in view.reviews]) == (True, False, ["OUTCOME_UNKNOWN"])
+    done = await chain.rule(proposed, "present")
+    assert (done["state"], done["done"]) == ("SUCCESS", True), done
+    assert (len(chain.engines.announced), len(chain.social.posted)) == (2, 1)
+
+
+async def test_a_step_that_is_retried_after_a_withdrawal_is_cancelled(chain):
+    await chain.restart(chain.mastodon())
+    chain.social.fail_next(422, {"error": "Validation failed"})
+    proposed = await chain.article("fair")
+    stuck = await chain.run(proposed)
+    assert (await chain.run(await chain.edit(stuck["url"], unpublish=True)))["state"] == "SUCCESS"
+    await chain.rule(proposed, "continue")
+    view = await chain.until(proposed, lambda view: view.done)
+    assert (view.ending, view.nested_sagas[0].error_code) == ("completed_with_gaps", "article_changed")
+    assert "Step stopped: mastodon." in view.say_to_user
+    assert chain.social.posted == []
+
+
+PYTHON = """
+import json, urllib.request
+import pydantic, remit
+
+class Arguments(pydantic.BaseModel):
+    draft: str
+
+class Settings(pydantic.BaseModel):
+    url: str
+    token: remit.Secret
+
+def send(ctx):
+    headers = {"Authorization": f"Bearer {ctx.settings.token.get()}"}
+    request = urllib.request.Request(f"{ctx.settings.url}/NAME", json.dumps({"draft": ctx.args.draft}).encode(), headers)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+        return json.load(response)
+
+intent = remit.Intent(
+    "NAME", summary="Release a draft", arguments=Arguments, key="draft", settings=Settings, steps=[remit.Step("send", send)]
+)
+"""
+
+
+async def test_a_step_can_use_the_result_of_an_earlier_one(chain):
+    await chain.restart(
+        chain.copy("drafts", '{ title = "${article.title}", html = "${article.html}", cover = "${article.picture_url}" }'),
+        chain.copy("release", '{ draft = "${steps.drafts.id}" }', PYTHON, "py"),
+    )
+    proposed = await chain.article("tea", title="绿茶", content="先温杯。", featured_image=str(await chain.image()))
+    _, terminal = await chain.screens(proposed)
+    assert "| html: (the article's HTML)" in terminal
+    assert "| draft: (the id from the step drafts)" in terminal
+    assert (await chain.run(proposed))["state"] == "SUCCESS"
+    (_, draft), release = chain.social.posted
+    assert (draft["title"], "<p>先温杯。</p>" in draft["html"], "jam" in draft["cover"]) == ("绿茶", True, True)
+    assert release == ("/release", {"draft": "id-1"})
+
+    skipped = await chain.article("figs", skip_steps=["drafts"])
+    assert states(skipped) == {"drafts": "NOT_RUN", "release": "NOT_RUN"}
+    chain.social.fail_next(400)
+    failing = await chain.article("pears")
+    assert states(await chain.run(failing)) == {"drafts": "NEEDS_REVIEW", "release": "AUTHORIZED"}
+    await chain.rule(failing, "abandon")
+    view = await chain.until(failing, lambda view: view.done)
+    assert (view.live, view.ending, len(chain.social.posted)) == (True, "completed_with_gaps", 2)
+    assert "Step failed: drafts. Step not started: release." in view.say_to_user
+
+
+async def test_a_step_whose_values_do_not_fit_is_left_out_before_the_approval(chain):
+    await chain.restart(chain.copy("gallery", '{ title = "${article.picture_url}" }'))
+    proposed = await chain.article("figs")
+    assert "has no featured image" in proposed["warnings"][0]
+    assert (await chain.run(proposed))["live"]
+    draft = await chain.post(status="draft", featured_media=await chain.image())
+    await chain.run(await chain.edit(draft, status="publish"))
+    assert ["jam" in body["title"] for _, body in chain.social.posted] == [True]
+
+
+async def test_a_plan_lists_the_steps_of_its_edits_and_sends_them_once_it_has_ended(chain):
+    await chain.restart(chain.indexnow())
+
+    async def propose_edits(**more):
+        posts = [await chain.post() for _ in range(2)]
+        reads = [await chain.room.query(post=str(post)) for post in posts]
+        edits = [read["edit"]["arguments"] | TYPO for read in reads]
+        return posts, await chain.room.propose(**edits[0], more_edits=edits[1:], **more)
+
+    posts, plan = await propose_edits()
+    urls = [(await chain.room.person.get(f"posts/{post}")).json()["link"] for post in posts]
+    page, terminal = await chain.screens(plan)
+    assert f"| call 1, urls: {urls[0]} | call 2, urls: {urls[1]}" in terminal
+    assert "Sent after the plan" in page
+    done = await chain.run(plan)
+    assert states(done) == {"indexnow of call 1": "SUCCESS", "indexnow of call 2": "SUCCESS"}, done
+    assert sorted(chain.engines.announced) == sorted([url] for url in urls)
+
+    _, skipping = await propose_edits(skip_steps=["indexnow"])
+    assert set(states(await chain.run(skipping)).values()) == {"NOT_RUN"}
+
+    posts, failing = await propose_edits()
+    await chain.write(f"posts/{posts[1]}", content="A colleague's text")
+    stopped = await chain.run(failing)
+    assert (stopped["state"], stopped["calls"]) == ("FAILED", {"UNDONE": "1", "FAILED": "2"}), stopped
+    assert states(stopped) == {"indexnow of call 1": "NOT_RUN"}
+    assert len(chain.engines.announced) == 2
+
+
+async def test_a_step_asks_again_if_its_destination_has_changed(chain):
+    await chain.restart(chain.mastodon())
+    proposed = await chain.article("fair")
+    await chain.restart(chain.mastodon().replace('"public"', '"unlisted"'))
+    waiting = await chain.run(proposed)
+    assert (waiting["live"], states(waiting), chain.social.posted) == (True, {"mastodon": "AWAITING_APPROVAL"}, [])
+    assert "settings have changed" in waiting["warnings"][0]
+    await chain.run(await chain.room.query(command_id=waiting["nested_sagas"][0]["resource_id"]))
+    assert (await chain.until(proposed, lambda view: view.done)).state == "SUCCESS"
+    assert [body["visibility"] for _, body in chain.social.posted] == ["unlisted"]
+
+
+async def test_a_step_whose_stored_arguments_differ_from_the_signed_ones_is_not_sent(chain):
+    await chain.restart(chain.mastodon())
+    chain.social.fail_next(422)
+    proposed = await chain.article("fair")
+    step_id = (await chain.run(proposed))["nested_sagas"][0]["resource_id"]
+    ((params,),) = chain.sql(f"SELECT params FROM commands WHERE command_id = '{step_id}'")
+    assert json.loads(params)["plan"]["arguments"]["text"].startswith("Fair")
+    chain.sql(f"UPDATE commands SET params = replace(params, 'Fair', 'Spam') WHERE command_id = '{step_id}'")
+    asking = await chain.rule(proposed, "continue")
+    assert (states(asking), chain.social.posted) == ({"mastodon": "AWAITING_APPROVAL"}, [])
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("steps.mastodon]", "steps.mastadon]", "Did you mean `mastodon`?"),
+        ("steps.mastodon]", "steps.my-step]", "a step's name has up to 21 characters"),
+        ("article.title", "article.titel", "Did you mean `title`?"),
+        ("article.title", "settings.url", "Arguments can use only"),
+        ("article.title", "steps.indexnow.id", "is not a result of an earlier step"),
+        ("${article.url}", "${article.url", "is not a JMESPath expression"),
+        ("{ text =", "{ message =", "the intent has no such argument"),
+        ("arguments = { text", "# { text", "requires the argument `text`"),
+        ("arguments = { text", 'place = "live"\narguments = { text', "Use one of: default."),
+        ("arguments = { text", 'on = ["update"]\narguments = { text', "publication"),
+        ('"indexnow.announce"', '"indexnow"', "indexnow.announce"),
+        ("article.urls", "article.url", "the intent needs a list"),
+        ('"${article.urls}"', '["${steps.mastodon.url}"] }\non = ["edit"]\n#', "does not run on the same occasions"),
+    ],
+)
+async def test_a_mistake_in_a_step_is_reported_with_its_fix(chain, old, new, expected):
+    sections = chain.mastodon() + chain.indexnow()
+    assert old in sections
+    chain.room.desk.settings.write_text(chain.base + sections.replace(old, new))
+    checked = await chain.room.desk.asks("intent", "check", as_json=False)
+    assert checked.code != 0
+    assert expected in " ".join((checked.stdout + checked.stderr).split())
