@@ -130,6 +130,8 @@ def _check_list(where: str, value: Any, schema: Any) -> None:
                 return  # a function can give either
             case (Expression() as lone,):
                 is_list = lone.source in _LISTS
+            case _:
+                pass
     if wanted == "array" and not is_list:
         raise ConfigError(where, "the intent needs a list", 'Put the value in brackets, as in ["${article.url}"].')
     if wanted == "string" and is_list:

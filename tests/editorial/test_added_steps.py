@@ -4,7 +4,9 @@ import json
 
 import pytest
 
+from adapters.sandbox.faults import ArmedFault, FaultKind
 from server.console.app import console_app
+from tests.e2e.real import fresh_name
 from tests.server.console.visitor import Visitor, text
 from tests.support.added_steps import chain_at, states
 from tests.support.wordpress.editing import MARCH, TYPO
@@ -13,6 +15,12 @@ from tests.support.wordpress.editing import MARCH, TYPO
 @pytest.fixture
 async def chain(tmp_path):
     async with chain_at(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture
+async def real_chain(tmp_path, wordpress):
+    async with chain_at(tmp_path, wordpress) as made:
         yield made
 
 
@@ -26,14 +34,14 @@ def sent_after(shown):
 
 async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     await chain.restart(chain.mastodon(), chain.indexnow())
-    url = f"{chain.room.sandbox.url}/fair/"
+    url = f"{chain.room.site.url}/fair/"
 
     proposed = await chain.article("fair", title="Fair & <market>")
     assert "Steps to follow: indexnow, mastodon." in proposed["say_to_user"]
     page, terminal = await chain.screens(proposed)
     assert "Sent after the publication" in page
     assert "Fair &amp; &lt;market&gt;<br>" in page
-    assert f"indexnow (indexnow.announce): Tell the search engines" in terminal
+    assert "indexnow (indexnow.announce): Tell the search engines" in terminal
     assert f"| urls: {url}" in terminal
     assert f"| text: Fair & <market> | {url}" in terminal
     assert (chain.engines.announced, chain.social.posted) == ([], [])
@@ -67,9 +75,13 @@ async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     await chain.room.remit("verify")
 
 
-async def test_nothing_is_sent_for_a_post_that_readers_cannot_see(chain):
-    await chain.restart(chain.mastodon().replace("arguments =", 'on = ["publication", "edit", "withdrawal"]\narguments ='))
-    draft = await chain.article("plums", status="draft")
+@pytest.mark.services
+async def test_nothing_is_sent_for_a_post_that_readers_cannot_see(real_chain):
+    chain, name = real_chain, fresh_name()
+    await chain.restart(
+        chain.mastodon().replace("arguments =", 'on = ["publication", "edit", "withdrawal"]\narguments =')
+    )
+    draft = await chain.article(name, status="draft")
     assert "added_steps" not in (await chain.shown(draft))["subject"]
     await chain.run(draft)
     for hidden in ({"status": "private"}, {"password": "secret"}, {"status": "future", "date_gmt": MARCH}):
@@ -81,7 +93,7 @@ async def test_nothing_is_sent_for_a_post_that_readers_cannot_see(chain):
     assert "The step mastodon does not run, because the post is not public." in unscheduled["warnings"]
     assert chain.social.posted == []
 
-    done = await chain.run(await chain.article("plums", version=2))
+    done = await chain.run(await chain.article(name, version=2))
     assert chain.social.statuses == [f"Fair\n{done['url']}"]
 
 
@@ -124,8 +136,9 @@ async def test_earlier_proposals_neither_gain_a_step_nor_stop(chain):
     done = await chain.run(later)
     assert (done["live"], states(done)) == (True, {"indexnow": "NOT_RUN", "mastodon": "SUCCESS"}), done
     assert "The step indexnow does not run, because its intent is no longer configured." in done["warnings"]
-    assert done["state"] == "NEEDS_REVIEW"
-    assert (await chain.rule(later, "continue"))["done"]
+    view = await chain.until(later, lambda view: view.reviews)
+    assert (view.done, [review.kind for review in view.reviews]) == (False, ["LATE_FACT"])
+    assert (await chain.rule(later, view.reviews[0].verdicts[0].lower()))["done"]
 
 
 async def test_a_refused_step_opens_a_review_and_holds_nothing_else(chain):
@@ -184,19 +197,21 @@ class Settings(pydantic.BaseModel):
 
 def send(ctx):
     headers = {"Authorization": f"Bearer {ctx.settings.token.get()}"}
-    request = urllib.request.Request(f"{ctx.settings.url}/NAME", json.dumps({"draft": ctx.args.draft}).encode(), headers)
+    body = json.dumps({"draft": ctx.args.draft}).encode()
+    request = urllib.request.Request(f"{ctx.settings.url}/NAME", body, headers)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
         return json.load(response)
 
-intent = remit.Intent(
-    "NAME", summary="Release a draft", arguments=Arguments, key="draft", settings=Settings, steps=[remit.Step("send", send)]
-)
+steps = [remit.Step("send", send)]
+intent = remit.Intent("NAME", summary="Release", arguments=Arguments, key="draft", settings=Settings, steps=steps)
 """
 
 
 async def test_a_step_can_use_the_result_of_an_earlier_one(chain):
     await chain.restart(
-        chain.copy("drafts", '{ title = "${article.title}", html = "${article.html}", cover = "${article.picture_url}" }'),
+        chain.copy(
+            "drafts", '{ title = "${article.title}", html = "${article.html}", cover = "${article.picture_url}" }'
+        ),
         chain.copy("release", '{ draft = "${steps.drafts.id}" }', PYTHON, "py"),
     )
     proposed = await chain.article("tea", title="绿茶", content="先温杯。", featured_image=str(await chain.image()))
@@ -251,8 +266,13 @@ async def test_a_plan_lists_the_steps_of_its_edits_and_sends_them_once_it_has_en
     assert set(states(await chain.run(skipping)).values()) == {"NOT_RUN"}
 
     posts, failing = await propose_edits()
+    faults = chain.room.site.faults
+    faults.arm(ArmedFault(match="POST /wp-json/", kind=FaultKind.PAUSE_AFTER_COMMIT))
+    await chain.sign(failing)
+    assert await faults.wait_until_fired(FaultKind.PAUSE_AFTER_COMMIT, 60)
     await chain.write(f"posts/{posts[1]}", content="A colleague's text")
-    stopped = await chain.run(failing)
+    faults.clear()
+    stopped = await chain.rested(failing)
     assert (stopped["state"], stopped["calls"]) == ("FAILED", {"UNDONE": "1", "FAILED": "2"}), stopped
     assert states(stopped) == {"indexnow of call 1": "NOT_RUN"}
     assert len(chain.engines.announced) == 2

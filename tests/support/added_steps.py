@@ -9,6 +9,7 @@ import time
 from adapters.sandbox.running import Sandbox
 from tests.reads.conftest import newsroom
 from tests.repo.tree import ROOT
+from tests.support.pictures import png
 from tests.support.wordpress.editing import Site
 from tests.testbeds.vendors import indexnow
 from tests.testbeds.vendors.base import Vendor
@@ -71,9 +72,13 @@ class Chain(Site):
         write_secret(self.home, "mastodon", TOKEN)
         write_secret(self.home, "indexnow", indexnow.KEY)
 
+    async def image(self):
+        headers = {"Content-Disposition": "attachment; filename=jam.png", "Content-Type": "image/png"}
+        return (await self.room.person.post("media", content=png(1), headers=headers)).json()["id"]
+
     def indexnow(self):
         shutil.copy(SHIPPED / "indexnow.toml", self.home / "intents")
-        site = self.room.sandbox.url
+        site = self.room.site.url
         enabled = f'file = "intents/indexnow.toml"\nurl = "{self.engines.url}"\nsite = "{site}"'
         return f'[intent.indexnow]\n{enabled}\nkey_file = "secrets/indexnow"\n{guide_block("steps.indexnow")}'
 
@@ -107,7 +112,7 @@ class Chain(Site):
     async def until(self, status, condition):
         """Return the operator's view of the command once the condition holds for it."""
         async with asyncio.timeout(60):
-            while not condition(view := await self.room.at.status.view(status["command_id"])):
+            while not condition(view := await self.room.at.status.view(status["command_id"])):  # noqa: ASYNC110 (polls)
                 await asyncio.sleep(0.05)
         return view
 
@@ -138,16 +143,18 @@ def states(status):
 
 
 @contextlib.asynccontextmanager
-async def chain_at(home):
-    """Yield a `Chain` on the sandbox's site. Remit runs once `restart` has been called."""
-    sandbox = Sandbox(home / "sandbox.db", time.time)
-    await sandbox.start()
+async def chain_at(home, wordpress=None):
+    """Yield a `Chain` on that site, or else on the sandbox's. Remit runs once `restart` has been called."""
     async with contextlib.AsyncExitStack() as stack:
-        stack.push_async_callback(sandbox.stop)
-        room = await stack.enter_async_context(
-            newsroom(home, sandbox.url, "editor1", "sandbox-editor1", is_started=False)
-        )
-        room.sandbox = sandbox
+        if wordpress is None:
+            site, login = Sandbox(home / "sandbox.db", time.time), ("editor1", "sandbox-editor1")
+            await site.start()
+            stack.push_async_callback(site.stop)
+        else:
+            editor = wordpress.users["editor"]
+            site, login = wordpress, (editor.login, editor.application_password)
+        room = await stack.enter_async_context(newsroom(home, site.url, *login, is_started=False))
+        room.site = site
         await room.token("--site blog --unpublish --read-drafts")
         chain = Chain(room, stack.enter_context(indexnow.IndexNow()), stack.enter_context(Social()))
         stack.push_async_callback(chain.stop)

@@ -396,14 +396,13 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
             f"{view.command_id}` (revocation)"
         )
         return f"Run `remit freeze ls` to see what blocks the command, then {ways}."
-    if view.waiting_step:
-        return f"Run `remit why {view.waiting_step}` for the step that has not finished."
-    if "AWAITING_AUTHORIZATION" in (*view.blockers, view.state):
+    if "AWAITING_AUTHORIZATION" in (*view.blockers, view.state) and not view.waiting_step:
         return f"Run `remit reauthorize {view.command_id}` or `remit cancel {view.command_id}`."
     if waiting := view.command_id if _awaits_approval(view) else _call_awaiting_approval(view):
         return f"Run `remit approve {waiting}` or `remit reject {waiting}`."
-    if view.group is not None and view.group.paused_at:
-        return f"Run `remit why {view.group.paused_at}` for the call that the plan is waiting for."
+    if part := view.waiting_step or (view.group and view.group.paused_at):
+        what = "the step that has not finished" if view.waiting_step else "the call that the plan is waiting for"
+        return f"Run `remit why {part}` for {what}."
     if view.progress and view.done:
         original = view.undoes or view.command_id
         return "No action needed." if view.undone_by else f"To undo what is still changed, run `remit undo {original}`."
