@@ -234,6 +234,31 @@ async def test_a_step_can_use_the_result_of_an_earlier_one(chain):
     assert "Step failed: drafts. Step not started: release." in view.say_to_user
 
 
+TELEGRAM = """
+name = "NAME"
+summary = "Post to the channel"
+key = "text"
+arguments = { text = "string" }
+systems.telegram = { url = "${settings.url}/bot${secrets.token}" }
+
+[[steps]]
+name = "post"
+request = "POST /sendMessage"
+json = { chat_id = "@blog", text = "${args.text}" }
+rejected = "!body.ok"
+result = { id = "body.result.message_id" }
+"""
+
+
+async def test_a_service_can_have_its_token_in_the_path_and_its_errors_in_the_body(chain):
+    await chain.restart(chain.copy("telegram", '{ text = "${article.title}" }', TELEGRAM))
+    chain.social.fail_next(200, {"ok": False, "description": "chat not found"})
+    proposed = await chain.article("fair")
+    assert states(await chain.run(proposed)) == {"telegram": "NEEDS_REVIEW"}
+    assert states(await chain.rule(proposed, "continue")) == {"telegram": "SUCCESS"}
+    assert chain.social.posted == [("/sendMessage", {"chat_id": "@blog", "text": "Fair"})]
+
+
 async def test_a_step_whose_values_do_not_fit_is_left_out_before_the_approval(chain):
     await chain.restart(chain.copy("gallery", '{ title = "${article.picture_url}" }'))
     proposed = await chain.article("figs")

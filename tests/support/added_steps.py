@@ -16,7 +16,7 @@ from tests.testbeds.vendors.base import Vendor
 
 GUIDE = (ROOT / "docs/guides/added-steps.md").read_text()
 SHIPPED = ROOT / "server/intents/_shipped/systems"
-TOKEN = "mastodon-test-token-5Fq0sWm2"
+TOKEN = "110201543:test-token-5Fq0sWm2"
 COPY = """
 name = "NAME"
 summary = "Copy the article"
@@ -44,6 +44,9 @@ class Social(Vendor):
         self.posted = []
 
     def respond(self, request):
+        if request.path == f"/bot{TOKEN}/sendMessage":
+            self.posted.append(("/sendMessage", request.json))
+            return 200, {"ok": True, "result": {"message_id": len(self.posted)}}
         if request.headers.get("authorization") != f"Bearer {TOKEN}":
             return 401, {"error": "The access token is invalid"}
         self.posted.append((request.path, request.json))
