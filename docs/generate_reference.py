@@ -18,7 +18,8 @@ from adapters.upstream.calls import SCHEMA_CHANGED
 from execution.api import _undo
 from execution.api import compiler as intent_compiler
 from execution.core._calls.undo import CHANGED_SINCE
-from execution.views import _group_status, articles, causes
+from execution.views import articles, causes
+from execution.views._plans import group_status
 from server._access import operation_errors
 from server.agent_api import errors
 from server.cli.help_text import parser_with_examples, walk_commands
@@ -267,7 +268,7 @@ def source_messages() -> dict[str, Mapping[str, str]]:
     }
     return {
         "Refused tool calls": errors._FIXES,
-        "Plans and undos": _group_status._CAUSES,
+        "Plans and undos": group_status._CAUSES,
         "Problems with an article": articles._PROBLEMS | articles._FAILURES,
         "Problems with a wrapped tool or your own intent": intent_compiler._MESSAGES | MESSAGES | checks,
         "Errors from external systems": causes._CAUSES,

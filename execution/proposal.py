@@ -336,7 +336,7 @@ class SystemMessage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallView:
-    """One call of a plan, as it was signed and as it stands. `execution.views._groups` lists the states.
+    """One call of a plan, as it was signed and as it stands. `execution.views._plans.groups` lists the states.
 
     facts: what checks other than the diff have read. references: sentences about the values that are not signed.
     undo: undoable, stays or final; empty before the preview. undoes: the command that it reverses, if any.

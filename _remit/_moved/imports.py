@@ -143,7 +143,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.review_case": ("execution.core._calls.readings:STATE_UNCLEAR",),
     "execution.views.status": (
         "execution.views._change_requests:with_change_request",
-        "execution.views._group_status:with_group_status",
+        "execution.views._plans.group_status:with_group_status",
         "execution.views._readiness:with_plan_readiness",
         "execution.views._readiness:with_readiness",
         "execution.views.deadline:approve_by_ms",
@@ -188,7 +188,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.agent_api.results": (
         "execution.proposal:CommandView",
         "execution.proposal:StepView",
-        "execution.views._group_status:calls_by_state",
+        "execution.views._plans.group_status:calls_by_state",
     ),
     "server.agent_api.tools": (
         "remit._compat.proposals:is_undo_request",

@@ -191,7 +191,7 @@ class StatusReader:
         is_finished_plan = is_group(root) and root.is_terminal
         if not (has_own_steps or (is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals))):
             return view
-        from execution.views._added_steps import with_added_steps, with_steps_of_calls  # most sites have none
+        from execution.views._plans.added_steps import with_added_steps, with_steps_of_calls  # most sites have none
 
         add_steps = with_added_steps if has_own_steps else with_steps_of_calls
         return add_steps(conn, view, saga, partial(self._load_status_view, conn))
@@ -251,7 +251,7 @@ class StatusReader:
     def _with_plan_details(
         self, conn: Connection, view: CommandView, saga: SagaState, *, with_contents: bool
     ) -> CommandView:
-        from execution.views._group_status import with_group_status  # only plans need these
+        from execution.views._plans.group_status import with_group_status  # only plans need these
         from execution.views._readiness import with_plan_readiness
 
         # The calls are read on the same connection, so they come from the same snapshot as their plan.

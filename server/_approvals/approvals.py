@@ -31,8 +31,8 @@ from execution.store._approvals import emergencies
 from execution.store._objects.same_object import Unfinished
 from execution.store._objects.same_values import unknown_with_same_values
 from execution.store.connection import Connection
-from execution.views._groups import load_group
 from execution.views._kept_drafts import earlier_kept_drafts
+from execution.views._plans.groups import load_group
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.operation_errors import explain_refusals

@@ -21,7 +21,7 @@ from execution.core.command import Command, SagaState
 from execution.core.states import Phase
 from execution.store._commands.registry import active_roots_by_definition
 from execution.store.connection import Connection
-from execution.views._groups import load_group
+from execution.views._plans.groups import load_group
 from server._access.signing import ActingOperator, acting_with_key
 from server._backup.export_home import _file_settings
 from server._clients.servers import _without_toml_tables

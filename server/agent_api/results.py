@@ -437,7 +437,7 @@ def _repeat_advice(view: CommandView) -> str | None:
 
 def full_status(view: CommandView) -> CommandStatus:
     """Build the complete status, for operators."""
-    from execution.views._group_status import calls_by_state  # `remit connect` must not load the store
+    from execution.views._plans.group_status import calls_by_state  # `remit connect` must not load the store
 
     return CommandStatus(
         command_id=view.command_id,

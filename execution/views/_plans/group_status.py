@@ -30,7 +30,7 @@ from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.views._change_lists import plan_sum
 from execution.views._connector_status import is_connector_call
-from execution.views._groups import CallState, load_group
+from execution.views._plans.groups import CallState, load_group
 from execution.views._read_back import notices_of
 from execution.views._responses import step_results
 from execution.views._verification import Verification
@@ -39,7 +39,7 @@ from execution.views.outages import describe_outage
 from execution.views.titles import command_title
 
 if TYPE_CHECKING:
-    from execution.views._group_effects import GroupEffects
+    from execution.views._plans.group_effects import GroupEffects
 
 _RESULTS_CHARS_MAX: Final = 16_000
 _NOTICES_MAX: Final = 5
@@ -142,7 +142,7 @@ def with_group_status(
     standing = _standing_calls(conn, group) if contents or view.ending == "completed" else {}
     view = replace(view, results=_results(conn, standing)) if contents else view
     if view.ending == "completed":
-        from execution.views._group_effects import group_effects
+        from execution.views._plans.group_effects import group_effects
 
         has_connector = any(is_connector_call(call, catalog) for call in standing.values())
         view = _after_completion(view, group, group_effects(conn, catalog, standing), has_connector=has_connector)
