@@ -26,7 +26,7 @@ from execution.core.outcomes import Receipt
 from execution.core.states import ApprovalState, AttemptCause, EffectClass, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._added_step_preview import described_arguments, load_article_values, plan_step
-from execution.engine._group_approval import _frozen_values, _same
+from execution.engine._group_approval import frozen_values, has_same_values
 from execution.engine._renewals import offer_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
@@ -201,7 +201,11 @@ async def _coverage_problem(leased: LeasedSaga, evidence: _Evidence, request: Ap
         intent.definition.version,
         expected.key.shown(),
     )
-    if is_same_command and _same(_frozen_values(saga), expected.plan.params) and _same(shown, step.sends):
+    if (
+        is_same_command
+        and has_same_values(frozen_values(saga), expected.plan.params)
+        and has_same_values(shown, step.sends)
+    ):
         return None
     return _DIFFERS
 

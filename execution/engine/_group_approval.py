@@ -223,7 +223,7 @@ def _coverage_problem(drive: LeasedSaga, evidence: _Evidence, request: Approval)
     if evidence.original is None:
         why = _call_problem(drive.env.catalog, evidence, saga)
     else:
-        is_expected = evidence.expected is not None and _same(_frozen_values(saga), evidence.expected)
+        is_expected = evidence.expected is not None and has_same_values(frozen_values(saga), evidence.expected)
         is_undoable = evidence.preview.undo == Reversibility.UNDOABLE
         is_signed = _call_problem(drive.env.catalog, evidence, evidence.original) is None
         why = None if is_expected and is_undoable and is_signed else _DIFFERS
@@ -239,12 +239,12 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
         return _DIFFERS
     if root.definition_version != call.params.get("definition", root.definition_version):
         return _DIFFERS
-    ours, signed = _frozen_values(saga), dict(call.params)
+    ours, signed = frozen_values(saga), dict(call.params)
     if call.uses:
         targets = [argument_pointer(root.command_type, use) for use in call.uses]
         for each in (ours, signed):
             each |= {**dict.fromkeys(_DERIVED), "arguments": without_referenced(each.get("arguments"), targets)}
-    if not _same(ours, signed):
+    if not has_same_values(ours, signed):
         return _DIFFERS
     gates = (row for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     read = {row.command_type: full_receipt(saga, parse_receipt(row.receipt or "")) for row in gates}
@@ -261,11 +261,12 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
     return None
 
 
-def _frozen_values(saga: SagaState) -> dict[str, Any]:
+def frozen_values(saga: SagaState) -> dict[str, Any]:
+    """Return the command's plan without what differs between two admissions of one proposal."""
     return {name: value for name, value in unsealed_plan(saga).items() if name not in (SALT, SEALED)}
 
 
-def _same(first: Mapping[str, Any], second: Mapping[str, Any]) -> bool:
+def has_same_values(first: Mapping[str, Any], second: Mapping[str, Any]) -> bool:
     """Compare as JSON, in which true and 1 differ."""
     return canonical(first) == canonical(second)
 
