@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any, Protocol
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports._categories import NewCategory
 from execution.ports._site_structure import SiteStructure
 from execution.ports.terms import SiteTerms
 
 if TYPE_CHECKING:
+    from execution.ports._categories import NewCategory
     from execution.ports._site_parts import SiteParts
 
 
