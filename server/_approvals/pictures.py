@@ -27,6 +27,11 @@ class ShownPicture:
         """Whether it is the post's featured image."""
         return self.use in ("featured", KEPT_FEATURED)
 
+    @property
+    def is_downloaded(self) -> bool:
+        """Whether Remit copied it from an address other than the one that readers get."""
+        return bool(self.sha256) and self.source.startswith("http") and self.source != self.url
+
 
 def featured_among(pictures: Sequence[ShownPicture]) -> ShownPicture | None:
     """Return the featured image, if there is one."""

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from capabilities.details import GrantAction
 from execution.core._calls.changes import Change, ChangeAction
 from execution.core._plans.groups import Reversibility
 from execution.proposal import CallView
@@ -20,6 +21,7 @@ from execution.text.invisible_chars import escape_invisible
 from execution.views._change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
 from server._approvals.call_summary import EXCEPTION
+from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import lookalike_warnings
 from server._approvals.request import _exact_rows
 from server._approvals.unusual_calls import changed_lines, is_path, unusual_calls
@@ -163,7 +165,7 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
     if len(members) == 1 and first.count == 1:
         text = _single_change(call, first, folder)
         is_own_diff = first.action is ChangeAction.CHANGE and len(changes_of(call).changes) == 1
-        detail = _excerpt(call.diff) if is_own_diff else ""
+        detail = _excerpt(call, call.diff) if is_own_diff else ""
         if first.action is ChangeAction.CREATE and first.kind == "row":
             _, values = changed_lines(_own_diff(call, first))
             detail = shorten_title(", ".join(values), 2 * _EXCERPT_CHARS_MAX)
@@ -172,7 +174,7 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
         names = [_short_name(change) or each.title for each, change in members if change.count == 1]
         more = sum(change.count for change in changes) - len(names[:NAMED_MAX])
         detail = ", ".join(names[:NAMED_MAX]) + (f" and {more:,} more" if more and names else "")
-        if first.action is ChangeAction.CHANGE and (excerpt := _excerpt(_own_diff(call, first))):
+        if first.action is ChangeAction.CHANGE and (excerpt := _excerpt(call, _own_diff(call, first))):
             detail = f"For example, {_short_name(first) if first.count == 1 and first.name else call.title}: {excerpt}"
     return SummaryLine(action=first.action, text=text, detail=detail, position=call.position)
 
@@ -220,12 +222,20 @@ def _own_diff(call: CallView, change: Change) -> str:
     return next((file_names + part for part in parts if part.partition("\n")[0].endswith(heading)), "")
 
 
-def _excerpt(diff: str) -> str:
+def _excerpt(call: CallView, diff: str) -> str:
     """Quote the first changed line of a diff, and count the others."""
     removed, added = changed_lines(diff)
+    if call.intent == GrantAction.PUBLISH.action:
+        removed, added = (_as_text(lines) for lines in (removed, added))
     old, new = (f"“{shorten_title(lines[0], _EXCERPT_CHARS_MAX)}”" if lines else "" for lines in (removed, added))
     text = f"{old} → {new}" if old and new else f"adds {new}" if new else f"removes {old}" if old else ""
     return f"{text} (+{len(added):,} −{len(removed):,} lines)" if max(len(removed), len(added)) > 1 else text
+
+
+def _as_text(html_lines: Sequence[str]) -> list[str]:
+    """A line that has only markup for layout is left out, unless all lines do."""
+    texts = (" ".join(readable_lines(line)).strip() for line in html_lines)
+    return list(filter(None, texts)) or list(html_lines)
 
 
 def _common_folder(changes: Sequence[Change]) -> str:

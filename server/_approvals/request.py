@@ -55,7 +55,7 @@ _CAUTIONS: Final = {
     "hidden": "Invisible characters",
 }
 SHOWN_SEPARATELY: Final = frozenset(
-    {*_CAUTIONS, "replaces", "revision", "search", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS}
+    {*_CAUTIONS, "replaces", "revision", "search", "unchanged", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS}
 )
 """Fields that have a section of their own on the approval screens."""
 _NOT_COMPARED: Final = frozenset(
@@ -334,6 +334,12 @@ class RequestScreen:
         """Return what a search engine gets, if the request writes a post."""
         return None
 
+    def unchanged_rows(self) -> list[tuple[str, str]]:
+        """If an edit makes a post public, return the fields that readers get although the edit does not write them."""
+        values = self.subject.get("unchanged", {}) if self.makes_public else {}
+        texts = {name: ", ".join(value) if isinstance(value, list) else value for name, value in values.items()}
+        return [(field_label(name), collapse_whitespace(text)) for name, text in texts.items()]
+
     def card(self) -> ArticleCard:
         """Return what a list shows of the request, if it writes a post."""
         return ArticleCard()
@@ -358,6 +364,12 @@ class RequestScreen:
     def pictures(self) -> tuple[ShownPicture, ...]:
         """Return the pictures that the request adds."""
         return ()
+
+    def links(self) -> list[str]:
+        """Return where the content's links lead."""
+        from execution.text._reading.view import link_targets
+
+        return link_targets(self.proposed)
 
     def featured_picture(self) -> ShownPicture | None:
         """Return the featured image, if the request sets one or makes one public."""
@@ -421,7 +433,7 @@ class ApprovalScreen(RequestScreen):
     @property
     def makes_public(self) -> bool:
         status = self.subject.get("status")
-        if self.live is None or status not in (None, "publish", "future"):
+        if self.live is None or "tags" not in self.subject or status not in (None, "publish", "future"):
             return False
         if "edits" in self.subject:
             return status is not None or "visibility_change" in self.subject
@@ -482,13 +494,16 @@ class ApprovalScreen(RequestScreen):
         subject = self.subject
         if "tags" not in subject:
             return ArticleCard()
-        result = subject.get("search", {}).get("after", {})
-        own = "" if "meta_description" in subject.get("difference", ()) else subject.get("meta_description")
+        values = {**subject, **subject.get("unchanged", {})}
+        description = values.get("meta_description") or ""
+        if description and _is_dropped_field("meta_description", subject.get("difference", ())):
+            description += " (not stored by the site)"
+        printed = subject.get("search", {}).get("after", {}).get("description")
         copies = (each.sha256 for each in self.pictures() if each.sha256)  # the featured image is the first
         return ArticleCard(
             thumbnail=next(copies, None),
-            description=collapse_whitespace(result.get("description") or own or subject.get("excerpt") or ""),
-            categories=tuple(subject.get("categories") or ()),
+            description=collapse_whitespace(printed or description or values.get("excerpt") or ""),
+            categories=tuple(values.get("categories") or ()),
         )
 
     def _content_cautions(self) -> dict[str, list[str]]:

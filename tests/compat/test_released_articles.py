@@ -1,11 +1,14 @@
 """Articles and edits to which a release gave search fields are finished and undone, judged by the public page."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.real import fresh_name, rows_of
 from tests.e2e.world import Home, answer
 from tests.editorial.steps import new_article
+from tests.server.wrapping.console import operating
 from tests.support.releases import RELEASED, ReleasedHome
 from tests.support.wordpress.plugins import head_of, set_search_fields, with_plugins
 
@@ -60,19 +63,25 @@ async def test_released_search_fields_are_published_and_restored(release, tmp_pa
         token = old.token.read_text().strip()
         posts = {name: write_post(wordpress) for name in ("done edit", "waiting edit")}
         original = {name: search_fields(post["link"]) for name, post in posts.items()}
-        ids = {}
+        ids, hashes = {}, {}
         with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
             async with http_agent(server.mcp, token) as agent:
                 proposals = {name: await edit_of(agent, post) for name, post in posts.items()}
                 proposals["waiting article"] = new_article(**SEARCH)
                 for name, proposal in proposals.items():
                     ids[name] = answer(await agent.call("propose_publish", **proposal))["command_id"]
-                    assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
+                    hashes[name] = (await agent.settled(ids[name]))["approval"]["content_hash"]
                 await finish(old, agent, ids["done edit"])
 
         new = Home(old.path)
         assert new.remit("upgrade", "--check").code == 0
         assert new.remit("migrate").code == 0
+        async with operating(SimpleNamespace(home=new.path)) as olivia:
+            for name in ("waiting edit", "waiting article"):
+                page = await olivia.get(f"/approvals/{ids[name]}")
+                assert (hashes[name] in page.text, "draft-link" in page.text) == (True, False)
+                assert "<p>" in (await olivia.get(f"/previews/{ids[name]}")).text
+            assert (await olivia.get("/")).text.count("Boil them.</span>") == 2
         with reachable(new) as server:
             async with http_agent(server.mcp, token) as agent:
                 for name in ("waiting edit", "waiting article"):

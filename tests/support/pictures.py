@@ -13,6 +13,11 @@ GIF: Final = (
 def png(seed: int, width: int = 8, height: int = 8) -> bytes:
     """A picture that differs by seed."""
     rows = b"".join(b"\0" + bytes((7 * x + 3 * y + seed) % 256 for x in range(3 * width)) for y in range(height))
+    return png_of_rows(rows, width, height)
+
+
+def png_of_rows(rows: bytes, width: int, height: int) -> bytes:
+    """Each row is a zero byte followed by its RGB values."""
     head = struct.pack(">IIBBBBB", width, height, 8, 2, 0, 0, 0)
     parts = ((b"IHDR", head), (b"IDAT", zlib.compress(rows)), (b"IEND", b""))
     return b"\x89PNG\r\n\x1a\n" + b"".join(map(_chunk, parts))

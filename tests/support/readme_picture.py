@@ -1,19 +1,27 @@
 """Takes the pictures of the console in the README and the manual. Needs `make services`.
 
 Two example colleagues join a shared server for a real PostgreSQL database. Ann's agent proposes, and Ben approves.
+A bot proposes an article for the sandbox's site.
 """
 
 import asyncio
+import math
 import re
 import sys
 import tempfile
+import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from adapters.sandbox.running import Sandbox
 from tests.integration.plans.screens import Phone
+from tests.reads.conftest import newsroom
 from tests.repo.tree import ROOT
 from tests.support.access.laptops import Laptop, finishes, succeeds
+from tests.support.browser import browser
+from tests.support.console.browsing import Threaded, browsing
 from tests.support.desk import Desk
+from tests.support.pictures import data_url, png_of_rows
 from tests.testbeds.postgres_cluster import private_postgres
 from tests.testbeds.shared_server import shared_server
 
@@ -29,6 +37,56 @@ INSERT INTO customer VALUES (41, 'Dara Quinn', 'Leeds', 0), (42, 'Chen Park', 'Y
 RISE = "UPDATE product SET price = CASE WHEN id IN (1207, 3310, 4488) THEN 0.01 ELSE round(price * 1.1, 2) END"
 CREDIT = "UPDATE customer SET credit = credit + 12.50 WHERE id = 41"
 MOVE = "UPDATE customer SET city = 'Bristol' WHERE id = 42"
+WALK = """The path leaves the village behind the church, and climbs for an hour through beech woods. Start before seven,
+and you will have the ridge to yourself.
+
+## What to take
+
+- Two litres of water, because the spring runs dry in August
+- A [map of the valley](https://maps.example/valley)
+"""
+HILLS = ((150, 26, 70, (143, 170, 178)), (190, 22, 95, (84, 128, 124)), (235, 18, 130, (38, 84, 74)))
+"""From the back to the front: the top's distance from the upper edge, the height and width of its waves, its colour."""
+
+
+def landscape(width=640, height=300):
+    def colour(x, y):
+        for top, swing, wave, green in reversed(HILLS):
+            if y > top + swing * math.sin(x / wave + top):
+                return green
+        is_sun = math.hypot(x - 450, y - 105) < 36
+        return (255, 244, 214) if is_sun else (250, 226 - y // 5, 190 - y // 4)
+
+    rows = (b"\0" + b"".join(bytes(colour(x, y)) for x in range(width)) for y in range(height))
+    return png_of_rows(b"".join(rows), width, height)
+
+
+async def take_article(folder, images):
+    sandbox = Sandbox(folder / "sandbox.db", time.time)
+    await sandbox.start()
+    try:
+        async with newsroom(folder, sandbox.url, "editor1", "sandbox-editor1") as room:
+            await room.token("--site blog", agent="ann.bot.nightly")
+            proposed = await room.propose(
+                site="blog",
+                article_id="morning-walk",
+                version=1,
+                title="A morning walk on the ridge",
+                content=WALK,
+                excerpt="Three hours through beech woods, with the best view of the valley.",
+                tags=["walks"],
+                featured_image=data_url(landscape()),
+                featured_image_alt="Hills at sunrise",
+            )
+            with browser(folder / "profile") as chromium, chromium.authenticator():
+                window = Threaded(chromium)
+                await window.resize(WIDTH, HEIGHT)
+                async with browsing(room.desk, window) as url:
+                    await window.open(f"{url}/approvals/{proposed['command_id']}")
+                    await window.run("document.documentElement.style.overflow = 'hidden'")
+                    await window.picture(images / "console-article.png", WIDTH, HEIGHT)
+    finally:
+        await sandbox.stop()
 
 
 @contextmanager
@@ -86,6 +144,8 @@ def main(images):
         assert wrapped.code == 0, wrapped.stdout
         with colleagues(desk, Path(scratch)) as (ann, ben):
             asyncio.run(take(desk, ann, ben, images))
+    with tempfile.TemporaryDirectory() as scratch:
+        asyncio.run(take_article(Path(scratch), images))
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ from execution.text._reading.markup import KNOWN_ELEMENTS, block_delimiter, site
 from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 _COMMENTS: Final = frozenset({"<!--more-->", "<!--nextpage-->"})
+_PLAIN_COMMENT: Final = re.compile(r"<!--[\w .:/-]*-->")
 _PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?:="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
 """WordPress finds tags, shortcodes and URLs with regular expressions, and would read any other tag unlike a browser."""
 _DATA_SCRIPT: Final = re.compile(rf"{re.escape(START_TAG)}([^<]*+)</script>")
@@ -53,7 +54,7 @@ def _is_harmless(html: str, origins: Sequence[str], *, is_source: bool) -> bool:
             is_known = "<" not in piece and not (is_source and _may_be_replaced(piece, previous_tag))
         else:
             previous_tag = None
-            is_known = _is_harmless_comment(source)
+            is_known = _is_harmless_comment(source, is_source=is_source)
         if not is_known:
             return False
     return True
@@ -77,10 +78,11 @@ def _may_be_replaced(text: str, previous_tag: HtmlTag | None) -> bool:
     return bool((_URL_ON_NEW_LINE if is_quoted else _URL).search(text))
 
 
-def _is_harmless_comment(source: str) -> bool:
+def _is_harmless_comment(source: str, *, is_source: bool) -> bool:
+    """A plugin may replace a comment in the source. In the rendering, a plain one does nothing."""
     block = block_delimiter(source)
     if block is None:
-        return source in _COMMENTS
+        return source in _COMMENTS or (not is_source and _PLAIN_COMMENT.fullmatch(source) is not None)
     return block.is_static and _has_known_classes(str(block.settings.get("className", "")))
 
 

@@ -82,6 +82,7 @@ def render_approval(
             shown.unauthorized or format_time(run_at_ms or run_time_ms(approval)) or _describe_timing(subject, held),
         ),
         *(shown.facts(()) if whole else _with_read_title(shown, shown.facts(hidden))),
+        *(() if whole else shown.unchanged_rows()),
         *_object_rows(shown),
         ("rules", approval.reason),
         ("approved by", approval_view(shown.saga).progress),

@@ -10,7 +10,6 @@ from typing import Final
 from execution.ports._site_parts import MEDIA
 from server._approvals.approvals import RequestScreen
 from server._approvals.diff import collapse_whitespace
-from server._approvals.pictures import ShownPicture
 from server._approvals.plan_screen import PlanApprovalScreen
 from server.console._layout.word_diff import DiffPassage
 from server.console.rendering import OperatorRequest
@@ -19,6 +18,7 @@ from server.exits import CommandFailed
 SITE_PICTURES: Final = "site_pictures"
 """The query parameter with which an approver asks for the pictures that are already on the site."""
 SHORT_DIFF_CHARS_MAX: Final = 2_500
+_LIBRARY_ITEM: Final = re.compile(r"media library item (\d+)")
 _DATA_URL: Final = re.compile(r"data:image/(?:png|jpeg|gif|webp);base64,[A-Za-z0-9+/=]+")
 
 
@@ -38,17 +38,14 @@ class ArticleLayout:
     has_frame: the request has a text to read. A library picture has only an alt text.
     changes_first: the differences from the live post stand above the article.
     on_site: how many pictures Remit has no copy of, but the approver can load from the site.
-    links: where the text's links lead. uncopied: the new pictures that the approver can only open by their address.
-    downloaded: the addresses from which Remit has copied pictures.
+    replaced_url: where the site shows the featured image that the post has now, if only its ID is known.
     """
 
     has_frame: bool
     changes_first: bool
     on_site: int
     shows_site_pictures: bool
-    links: Sequence[str]
-    uncopied: Sequence[ShownPicture]
-    downloaded: Sequence[str]
+    replaced_url: str
 
 
 def picture_url(command_id: str, sha256: str) -> str:
@@ -72,12 +69,12 @@ def _site_origins(visit: OperatorRequest, shown: RequestScreen) -> tuple[str, ..
 def article_layout(
     visit: OperatorRequest, shown: RequestScreen, changes: Mapping[str, Sequence[DiffPassage]]
 ) -> ArticleLayout:
-    """Decide how the page of a built-in intent is arranged."""
-    from execution.text._reading.view import link_targets
-
-    copies = _picture_urls(shown, shown.proposed, ())
-    with_site = _picture_urls(shown, shown.proposed, _site_origins(visit, shown))
-    pictures = shown.pictures()
+    """Decide how the page arranges the texts that readers will get."""
+    html = shown.proposed
+    if isinstance(shown, PlanApprovalScreen):
+        html = "".join(edit.text for edit in shown.post_edits().values())
+    copies = _picture_urls(shown, html, ())
+    with_site = _picture_urls(shown, html, _site_origins(visit, shown))
     passages = (passage for diff in changes.values() for passage in diff if not passage.folded)
     size = sum(len(span.text) for passage in passages for line in passage.lines for span in line)
     return ArticleLayout(
@@ -85,10 +82,15 @@ def article_layout(
         changes_first=size <= SHORT_DIFF_CHARS_MAX or ("edits" in shown.subject and not shown.makes_public),
         on_site=len(with_site) - len(copies),
         shows_site_pictures=SITE_PICTURES in visit.request.query_params,
-        links=link_targets(shown.proposed),
-        uncopied=[each for each in pictures if not each.sha256],
-        downloaded=[each.source for each in pictures if each.sha256 and each.source.startswith(("http:", "https:"))],
+        replaced_url=_replaced_picture_url(visit, shown),
     )
+
+
+def _replaced_picture_url(visit: OperatorRequest, shown: RequestScreen) -> str:
+    site = visit.at.config.settings.site.get(shown.saga.root.site)
+    before, _ = shown.live_and_proposed_text("featured_image")
+    item = _LIBRARY_ITEM.fullmatch(before)
+    return f"{site.url.rstrip('/')}/?attachment_id={item[1]}" if site and item else ""
 
 
 def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | None) -> FramedArticle:
@@ -108,6 +110,8 @@ def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | Non
 def _header(shown: RequestScreen) -> str:
     from execution.text._reading.view import picture_html, visible_text
 
+    if "arguments" in shown.subject:  # a call's title need not be that of its article
+        return ""
     title = visible_text(collapse_whitespace(shown.subject.get("title") or ""))
     image = ""
     if featured := shown.featured_picture():

@@ -59,10 +59,12 @@ a[title]{color:var(--link);text-decoration:underline;text-underline-offset:.15em
 [data-align=center]{text-align:center}
 [data-align=right]{text-align:right}
 .wide{margin:1rem 0;overflow-x:auto}
+.wide[data-scrolls]>table{width:max-content}
+.wide[data-scrolls] :is(td,th){max-width:min(20rem,75vw)}
 .note,.target,.wide[data-scrolls]::before{color:var(--soft);font:.8rem/1.45 system-ui,sans-serif}
-.wide[data-scrolls]::before{content:"This table is wider than the page. Scroll it sideways.";position:sticky;left:0;
+.wide[data-scrolls]::before{content:"Scroll sideways for the rest of this table.";position:sticky;left:0;
 right:0;display:block;margin-bottom:.3rem}
-.target{margin-inline:.25em .1em;font-size:.72rem}
+.target{margin-inline:.3em;font-size:.72rem}
 .target::before{content:"\\2197\\a0"}
 .note{display:block;margin:1rem 0 .3rem;white-space:normal}
 .missing{margin:1rem 0;padding:.75rem;border:1px dashed var(--soft);border-radius:.4rem}
@@ -72,7 +74,8 @@ white-space:pre-wrap}
 .picture{display:block;margin:1rem 0;text-align:center}
 .picture img{display:block;max-width:100%;min-width:1rem;min-height:1rem;margin:0 auto;border:1px solid var(--line)}
 .picture .note{margin:.3rem 0 0}
-header img{max-height:15rem}
+header img{max-height:min(15rem,48vw)}
+@media(max-width:30rem){body{font-size:1rem;line-height:1.6}table{font-size:.875rem}pre,pre code{font-size:.78rem}}
 """
 _STYLE_HASH: Final = base64.b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()
 POLICY: Final = (

@@ -127,7 +127,9 @@ def _signed_diff(text: str) -> Diff:
     if lines[0] == UNPREDICTED_HEADER:
         return Diff("As it is now", diff_lines(lines[2:]))
     if text.startswith("--- "):
-        if lines[0] != "--- current":
+        if lines[0] == "--- live":  # the edit of a post, in a plan
+            heading = "Changes to the content"
+        elif lines[0] != "--- current":
             heading = "New" if "does not exist" in lines[0] else "New, or the current value is missing or unreadable"
             lines = lines[:-1] if lines[-1] == "+" else lines  # the final line break is not a line
         starts_at_top = re.fullmatch(r"@@ -[01](,\d+)? \S+ @@", "".join(lines[2:3]))

@@ -5,7 +5,14 @@
 function fitFrame(frame) {
   const root = frame.contentDocument?.documentElement;
   if (!root || !frame.offsetWidth) return;
-  for (const table of root.querySelectorAll(".wide")) table.toggleAttribute("data-scrolls", table.scrollWidth > table.clientWidth + 1);
+  // A table that must scroll anyway gets wider columns, so it is measured without them.
+  const tables = [...root.querySelectorAll(".wide")];
+  if (frame.dataset.width !== String(root.clientWidth)) {
+    frame.dataset.width = root.clientWidth;
+    for (const table of tables) table.removeAttribute("data-scrolls");
+  }
+  const tooWide = tables.filter((table) => table.scrollWidth > table.clientWidth + 1);
+  for (const table of tooWide) table.setAttribute("data-scrolls", "");
   frame.style.height = `${Math.ceil(root.getBoundingClientRect().height)}px`;
 }
 

@@ -25,7 +25,7 @@ from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
 from execution.sagas.publishing._gates.fields import FIELD_REFUSED, custom_field_findings
 from execution.sagas.publishing._gates.search_preview import risks_of_edit
-from execution.sagas.publishing._planning.edit_summary import changed_values
+from execution.sagas.publishing._planning.edit_summary import changed_values, unchanged_values
 from execution.sagas.publishing._planning.edit_text import edited_text
 from execution.sagas.publishing._site.consequences import consequences_of_write
 from execution.sagas.publishing._site.field_lookup import FieldRefused
@@ -113,6 +113,8 @@ async def _preview(
     fields |= await alt_text_fields(ports, params, now_ms)
     fields |= _ratings_and_prices(content)
     if params.makes_public:
+        for name, value in unchanged_values(params, base).items():
+            fields[f"{name.replace('_', ' ')}, unchanged"] = ", ".join(value) if isinstance(value, list) else value
         fields[TEXT_FIELD] = content
     return CallPreview(
         diff="\n".join(diff),

@@ -22,8 +22,9 @@ from execution.sagas.publishing._gates.checks import LISTED_MAX, article_finding
 from execution.sagas.publishing._gates.draft_link import is_harmless_draft
 from execution.sagas.publishing._gates.edit_checks import check_base, findings_caused_by_edit
 from execution.sagas.publishing._gates.fields import check_draft_language, shown_settings
-from execution.sagas.publishing._gates.pictures import pictures_made_public, pictures_to_approve
+from execution.sagas.publishing._gates.pictures import pictures_to_approve
 from execution.sagas.publishing._gates.search_preview import with_search_preview
+from execution.sagas.publishing._gates.unchanged import unchanged_parts
 from execution.sagas.publishing._site.altered_fields import unstored_finding
 from execution.sagas.publishing._site.consequences import consequences_of_write
 from execution.sagas.publishing._site.deleted_posts import found_no_trace
@@ -264,7 +265,7 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         if isinstance(more, CannotTell):
             return more
         shown |= {"site_warnings": [*more, *shown.get("site_warnings", ())]} if more else {}
-        shown |= await pictures_made_public(ports, context, post, shown.get("pictures", ()))
+        shown |= await unchanged_parts(ports, context, post, shown.get("pictures", ()))
         shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
         changed = post["version"] != target.expected_version
         subject = await _with_site_rendering(ports, context, shown, changed=changed or params.edit is not None)

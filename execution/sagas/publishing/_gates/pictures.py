@@ -9,7 +9,7 @@ still waiting, whose rejection would delete it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -17,10 +17,8 @@ from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import CannotTell, Receipt, require_value
 from execution.ports import Ports
-from execution.ports._site_parts import KEPT_FEATURED
 from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed, LibraryImage
-from execution.sagas.publishing._content.picture_markup import image_sources
 from execution.sagas.publishing._content.pictures import (
     FEATURED,
     IN_LIBRARY,
@@ -32,7 +30,7 @@ from execution.sagas.publishing._content.pictures import (
 )
 from execution.sagas.publishing._site.target import resolved_params, site_of
 from execution.sagas.publishing._steps.image_uploads import library_of
-from execution.sagas.publishing.params import DRAFT, PublishMode, PublishParams, content_of
+from execution.sagas.publishing.params import DRAFT, PublishMode
 from execution.text._images import INLINE_IMAGES_MAX, image_type
 from execution.text._picture_advice import UPLOAD_PATH
 from execution.text.notices import quote_excerpt
@@ -118,58 +116,22 @@ async def pictures_to_approve(ports: Ports, context: StepContext) -> dict[str, A
     item = await library_of(ports, context).image(str(media_id)) if media_id else None
     if not isinstance(item, LibraryImage):
         return item or proposed
+    copy = await copy_of(ports, context, item.large_url or item.url)
     featured = {
         "use": "featured",
         "source": library_label(media_id),
         "url": item.url,
         "alt": item.alt or None,
-        "sha256": await _copy_of(ports, context, item.large_url or item.url),
+        "sha256": copy if isinstance(copy, str) else None,
     }
     return {"pictures": [featured, *(one for one in proposed.get("pictures", ()) if one["use"] != "featured")]}
 
 
-async def pictures_made_public(
-    ports: Ports, context: StepContext, post: Mapping[str, Any], proposed: Sequence[Mapping[str, Any]]
-) -> dict[str, Any]:
-    """If an edit publishes a hidden post, return the subject's `pictures` with copies of those that it already has.
-
-    A picture that cannot be copied does not hold up the approval. The page then gives its address.
-    """
-    from execution.text._reading.markup import origins_of, site_picture_url
-
-    params = PublishParams.of(context.params)
-    if not params.makes_public or context.plan_id:  # a plan's approval covers no picture that it did not show
-        return {}
-    pictures = list(proposed)
-    has_new_featured = "featured_media" in (*params.named, *context.revision.get("changed", ()))
-    if post["featured_media"] and not has_new_featured:
-        pictures.insert(0, await _kept_featured_image(ports, context, str(post["featured_media"])))
-    listed = {each["source"] for each in proposed}
-    origins = origins_of(post["url"], params.url)
-    sources = image_sources(await content_of(ports.artifacts, params))
-    on_site = {each: url for each in sources if each not in listed and (url := site_picture_url(each, origins))}
-    for source, url in list(on_site.items())[:INLINE_IMAGES_MAX]:
-        sha256 = await _copy_of(ports, context, url)
-        pictures.append(
-            {"use": "in the content", "source": source, "url": url, "alt": sources[source], "sha256": sha256}
-        )
-    return {"pictures": pictures} if pictures else {}
-
-
-async def _kept_featured_image(ports: Ports, context: StepContext, media_id: str) -> dict[str, Any]:
-    label = library_label(media_id)
-    item = await library_of(ports, context).image(media_id)
-    if not isinstance(item, LibraryImage):
-        return {"use": KEPT_FEATURED, "source": label, "url": label, "alt": None, "sha256": None}
-    sha256 = await _copy_of(ports, context, item.large_url or item.url)
-    return {"use": KEPT_FEATURED, "source": label, "url": item.url, "alt": item.alt or None, "sha256": sha256}
-
-
-async def _copy_of(ports: Ports, context: StepContext, url: str) -> str | None:
-    """Store the file, and return its hash. Return None if it cannot be downloaded."""
+async def copy_of(ports: Ports, context: StepContext, url: str) -> str | DownloadFailed:
+    """Download a picture and store it. Return its hash."""
     content = await library_of(ports, context).download(url)
-    if not isinstance(content, bytes):
-        return None
+    if isinstance(content, DownloadFailed):
+        return content
     return (await _store_image(ports, context, content))["sha256"]
 
 

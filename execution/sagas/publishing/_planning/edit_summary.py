@@ -39,6 +39,22 @@ def changed_values(params: PublishParams, base: LivePost) -> dict[str, str]:
     return described | dict((params.edit or {}).get("shown", {}))
 
 
+def unchanged_values(params: PublishParams, base: LivePost) -> dict[str, Any]:
+    """Return the post's texts and terms that the edit leaves as they are, apart from its title and content."""
+    values = {
+        "categories": list(base.categories),
+        "tags": list(base.tags),
+        "excerpt": unescape(base.excerpt),
+        "meta_description": base.meta_description,
+    }
+    values = {name: value for name, value in values.items() if name not in params.named}
+    written = (params.fields or {}).get("custom_fields", {})
+    for key, value in {**base.meta, **base.custom_fields}.items():
+        if key not in written and value not in (None, "", [], {}):
+            values[label_of(META + key)] = value if isinstance(value, str) else canonical(value)
+    return {name: value for name, value in values.items() if value}
+
+
 def value_pairs(params: PublishParams, base: LivePost) -> dict[str, tuple[Any, Any]]:
     """Return the proposed and the earlier value of each such field, by its name on the site."""
     named = {
