@@ -10,11 +10,10 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from execution.catalog import Plan
+from execution.core._calls.attachments import MEDIA
 from execution.proposal import IntakeRefused, Proposal
 from execution.text._picture_advice import HOW_TO_UPLOAD
 
-MEDIA: Final = "media"
-"""The key of a frozen plan and its approval that names those arguments, so that the page can show them."""
 BY_HASH: Final = "artifact://sha256/"
 _ENVELOPE: Final = "arguments"
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from execution.api._media import MediaArguments
 from execution.api.model import Check, Compensation, Context, Intent
 from execution.api.redaction import contains_secret, never_saved
 from execution.core._calls.readings import Reading, Readings
+
+if TYPE_CHECKING:
+    from execution.api._media import MediaArguments
 
 VALUE_BYTES_MAX: Final = 1024 * 1024
 AnyContext = Context[Any, Any]

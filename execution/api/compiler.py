@@ -14,7 +14,6 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from execution import catalog
 from execution.api import planning
-from execution.api._media import MEDIA
 from execution.api._watch import WatchedIntent, media_of
 from execution.api._watched_calls import WatchedBinding
 from execution.api.calls import LAG_S, BoundIntent, Hooks, require_values
@@ -23,7 +22,7 @@ from execution.api.model import REVISION, Check, Compensation, Effect, Intent, R
 from execution.catalog import IntentTool, Place, StatusWording
 from execution.core import definition as saga
 from execution.core import nested
-from execution.core._calls.attachments import SEALED
+from execution.core._calls.attachments import MEDIA, SEALED
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.readings import STATE_UNCLEAR

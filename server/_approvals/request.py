@@ -8,8 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.api._media import BY_HASH, MEDIA
-from execution.core._calls.attachments import AGENT_REASON
+from execution.core._calls.attachments import AGENT_REASON, MEDIA
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.refusals import unchecked_placeholder
@@ -656,7 +655,7 @@ class CustomApprovalScreen(RequestScreen):
         names = self.subject.get(MEDIA, {}).get("pictures", ())
         given = {name: source for name in names if (source := self.arguments.get(name))}
         return tuple(
-            ShownPicture(source=source, url="", alt=name, sha256=source.removeprefix(BY_HASH), use="as an argument")
+            ShownPicture(source=source, url="", alt=name, sha256=source.rpartition("/")[2], use="as an argument")
             for name, source in given.items()
         )
 

@@ -35,6 +35,8 @@ SEALED_SUBJECT: Final = "sealed_subject_sha256"
 SALT: Final = "salt"
 AGENT_REASON: Final = "agent_reason"
 """The key of the agent's reason in a root's parameters and in an approval's subject. It is sealed too."""
+MEDIA: Final = "media"
+"""The key of a frozen plan and its approval that names the arguments which are pictures or HTML."""
 REQUEST_ID: Final = "request_id"
 """The key of the caller's request ID, which is stored like the reason."""
 _PLACEHOLDERS: Final[Mapping[str, Any]] = {"title": "", "arguments": {}, "key_label": ""}

@@ -3,32 +3,15 @@
 from __future__ import annotations
 
 import base64
-from typing import Any, Final
+from typing import Any
 
-from execution.api._media import BY_HASH, MediaArguments
+from execution.api._media import BY_HASH
 from execution.api.model import Context
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import PreviewData
 from execution.ports.artifacts import WritableArtifacts
 from server.intents.declared.expressions import Scope, as_text, evaluate, template_references
 from server.intents.declared.schema import CallTable, CheckTable, Declaration
-
-PICTURE_HINT: Final = "A picture: the `reference` that POST /uploads returns, another artifact:// name, or a data: URL."
-_SAMPLE_FILE: Final = {"filename": "picture.png", "content_type": "image/png", "base64": "AAAA"}
-
-
-def media_arguments(declaration: Declaration, *, is_wrapped: bool) -> MediaArguments | None:
-    """Return None if the intent has no such argument, so that its frozen plans stay as they were."""
-    pictures, html = declaration.arguments_of_type("picture"), declaration.arguments_of_type("html")
-    if not (pictures or html):
-        return None
-    return MediaArguments(pictures=pictures, html=html, is_wrapped=is_wrapped)
-
-
-def with_sample_files(declaration: Declaration, scope: Scope) -> Scope:
-    """Return a scope in which a write can be tried before its pictures are loaded."""
-    given = [name for name in declaration.arguments_of_type("picture") if scope["args"].get(name) is not None]
-    return {**scope, "args": {**scope["args"], **dict.fromkeys(given, _SAMPLE_FILE)}} if given else scope
 
 
 async def with_files(declaration: Declaration, call: CallTable, ctx: Context[Any, Any], scope: Scope) -> Scope:
@@ -45,8 +28,7 @@ async def with_files(declaration: Declaration, call: CallTable, ctx: Context[Any
 
 async def stored_article(check: CheckTable, ctx: Context[Any, Any], scope: Scope) -> dict[str, Any]:
     """Store the HTML that a check has read, and return the result field with its hash. Raises BadValue."""
-    if check.html is None:
-        return {}
+    assert check.html is not None, "only such a check has an article"
     assert isinstance(ctx.artifacts, WritableArtifacts), "a worker's store is writable"
     html = mask_secrets(as_text(evaluate(check.html, scope), check.html), secrets_of(ctx.settings))
     sha256 = await ctx.artifacts.put(html.encode(errors="replace"), media_type="text/html", now_ms=ctx.accepted_at_ms)

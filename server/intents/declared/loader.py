@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import BaseModel, ValidationError
 
@@ -25,7 +25,6 @@ from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
 from server.intents.declared._current import current_check
 from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._media import media_arguments
 from server.intents.declared._watch import DeclaredWatch
 from server.intents.declared.expressions import BadValue, condition_holds, render_text
 from server.intents.declared.messages import MESSAGES
@@ -35,6 +34,9 @@ from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import Declaration, InvalidDeclaration
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
 from server.intents.declared.validation import validate_declaration
+
+if TYPE_CHECKING:
+    from execution.api._media import MediaArguments
 
 HISTORY_FOLDER: Final = "intent-versions"
 FILE_BYTES_MAX: Final = 256 * 1024
@@ -168,9 +170,19 @@ def _build_intent(
             older=tuple(older),
             watch=DeclaredWatch(declaration) if _needs_readings(declaration) else None,
             inverse=None if declaration.undo is None else DeclaredInverse(declaration),
-            media=media_arguments(declaration, is_wrapped=models is not None),
+            media=_media_arguments(declaration, is_wrapped=models is not None),
             undo_checks=list(_schema_check(declaration, until=None)),
         )
+
+
+def _media_arguments(declaration: Declaration, *, is_wrapped: bool) -> MediaArguments | None:
+    """Return None if the intent has no such argument, so that its frozen plans stay as they were."""
+    pictures, html = declaration.arguments_of_type("picture"), declaration.arguments_of_type("html")
+    if not (pictures or html):
+        return None
+    from execution.api._media import MediaArguments  # only such intents load this
+
+    return MediaArguments(pictures=pictures, html=html, is_wrapped=is_wrapped)
 
 
 def _needs_readings(declaration: Declaration) -> bool:

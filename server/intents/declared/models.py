@@ -26,7 +26,6 @@ from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
 from server.intents.declared._bodies import check_body
 from server.intents.declared._json_schema import JsonSchema
-from server.intents.declared._media import PICTURE_HINT, with_sample_files
 from server.intents.declared.encoding import (
     check_nothing_vanishes,
     check_url_length,
@@ -62,6 +61,8 @@ DIGITS_MAX: Final = 15
 _CONFIG: Final = ConfigDict(extra="forbid", allow_inf_nan=False, protected_namespaces=(), regex_engine="python-re")
 _NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_]*")
 _RESERVED_SETTINGS: Final = ("file", "risk", "concurrent", "per_minute", "burst")
+_PICTURE_HINT: Final = "A picture: the reference that POST /uploads returns, an artifact:// name, or a data: URL."
+_SAMPLE_FILE: Final = {"filename": "picture.png", "content_type": "image/png", "base64": "AAAA"}
 _OPTIONS: Final = {
     "string": {"choices", "pattern", "min", "max"},
     "integer": {"choices", "min", "max"},
@@ -105,10 +106,16 @@ def try_requests(declaration: Declaration, scope: Scope) -> None:
     """Raise BadValue if an argument cannot be used where a call puts it."""
     for call, system, step in declaration.calls():
         if step is None or step.when is None or condition_holds(step.when, scope):
-            known = with_sample_files(declaration, scope) if isinstance(call, WriteTable) else scope
+            known = _with_sample_files(declaration, scope) if isinstance(call, WriteTable) else scope
             _try_arguments(call, declaration.systems[system], known)
             if call is step:
                 check_nothing_vanishes(call, declaration.arguments, scope)
+
+
+def _with_sample_files(declaration: Declaration, scope: Scope) -> Scope:
+    """Return a scope in which a write can be tried before its pictures are loaded."""
+    given = [name for name in declaration.arguments_of_type("picture") if scope["args"].get(name) is not None]
+    return {**scope, "args": {**scope["args"], **dict.fromkeys(given, _SAMPLE_FILE)}} if given else scope
 
 
 def arguments_scope(args: BaseModel) -> Scope:
@@ -182,7 +189,7 @@ def _model_field(key: str, name: str, argument: ArgumentTable) -> tuple[Any, Any
         kind, default = kind | None, None
     description = argument.description
     if base == "picture":
-        description = f"{description or ''} {PICTURE_HINT}".strip()
+        description = f"{description or ''} {_PICTURE_HINT}".strip()
     return kind, Field(default, alias=name, description=description)
 
 

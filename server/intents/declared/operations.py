@@ -29,7 +29,6 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from server.intents.declared._bodies import ASCII_JSON
 from server.intents.declared._jobs import ACCEPTED_FIELD, JobProgress, JobRules, starts_job
-from server.intents.declared._media import stored_article, with_files
 from server.intents.declared._probes import is_up
 from server.intents.declared._undo_nulls import with_earlier_nulls
 from server.intents.declared.expressions import (
@@ -95,8 +94,11 @@ class DeclaredOperation:
         }
 
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
-        write = self.write
-        scope = await with_files(self.declaration, write, ctx, self._template_variables(ctx))
+        write, scope = self.write, self._template_variables(ctx)
+        if self.declaration.arguments_of_type("picture"):
+            from server.intents.declared._media import with_files  # only such intents load this
+
+            scope = await with_files(self.declaration, write, ctx, scope)
         connection = ctx.client[self.declaration.system_of(write, self.step)]
         headers = dict(write.headers)
         if write.idempotency_header:
@@ -272,6 +274,10 @@ async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredCo
     if not (value and (check.result or check.html)):
         return bool(value)
     result = result_of(check.result, scope, check.name, secrets_of(ctx.settings))
+    if check.html is None:
+        return result
+    from server.intents.declared._media import stored_article  # only such intents load this
+
     return replace(result, data={**result.data, **await stored_article(check, ctx, scope)})
 
 
