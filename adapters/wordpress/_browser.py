@@ -17,10 +17,10 @@ from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
 from adapters.wordpress._field_reads import fields_of_post, fields_of_type
 from adapters.wordpress._parts import WordPressParts
+from adapters.wordpress._printed_search import search_fields_as_printed
 from adapters.wordpress._read_cache import Keep
 from adapters.wordpress._save_filter import removed_by_account
-from adapters.wordpress._search_fields import LISTED_FIELDS, parse_search_settings, search_summary
-from adapters.wordpress._search_reads import printed_result
+from adapters.wordpress._search_fields import LISTED_FIELDS, UNKNOWN, parse_search_settings, search_summary
 from adapters.wordpress._structure import WordPressStructure
 from adapters.wordpress._type_access import TYPE_ROLE_ADVICE
 from adapters.wordpress.posts import marked_object, parse_post
@@ -35,7 +35,7 @@ from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, parse_footnotes
 from execution.ports._reads import ReadFailed
-from execution.ports._search import seo_object
+from execution.ports._search import SOCIAL, readable_seo
 from execution.ports._site_parts import MEDIA, UNSAVABLE, part_kind
 from execution.text._search import TextSearch, searchable_text
 from execution.text._visible_text import fold
@@ -78,7 +78,11 @@ _LISTS_POSTS: Final = (
 )
 _OWN_POSTS_ONLY: Final = "Pages and other people's posts, because Remit's WordPress account is an Author."
 _SEARCH_FIELDS_HIDDEN: Final = (
-    "A search field that is absent here may still be set. Listing and changing it needs Remit's WordPress plugin."
+    "A search field that is absent here may still be set. Listing and changing it needs the current version of "
+    "Remit's WordPress plugin."
+)
+_SEARCH_FIELDS_UNKNOWN: Final = (
+    f'"{UNKNOWN}" means that the theme or a plugin may print a value. Read the post to see what its page has.'
 )
 _CLASSIC_THEME: Final = "Widgets and menus, because Remit's WordPress account lacks edit_theme_options."
 _HOST_FIRST: Final = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?/")
@@ -114,7 +118,7 @@ class WordPressBrowser:
                     patterns = await self._patterns_in(post.content, readable=parts)
                     texts = {name: getattr(post, name) for name in TEXTS if not post.cannot_edit}
                     more = {"author_name": await self._author_name(row), "patterns": patterns}
-                    more |= await self._unreadable_search_fields(row)
+                    more |= await search_fields_as_printed(self.read, self.public, row)
                     return post.to_json() | more | _unsavable_entry(await removed_by_account(self.read, texts))
         return {"posts": await self._post_summaries(similar[:POSTS_PER_PAGE]), **self._account_limit}
 
@@ -169,15 +173,13 @@ class WordPressBrowser:
             {"post_id": str(row["id"]), "title": _plain_title(row), "url": row["link"], **_search_entry(row)}
             for row in rows[end - PER_PAGE : end]
         ]
-        limit = {} if all("index" in post.get("seo", ()) for post in posts) else {"not_listed": _SEARCH_FIELDS_HIDDEN}
+        notes = []
+        if not all("index" in post.get("seo", ()) for post in posts):
+            notes.append(_SEARCH_FIELDS_HIDDEN)
+        if any(UNKNOWN in (post.get("meta_description"), *post.get("seo", {}).values()) for post in posts):
+            notes.append(_SEARCH_FIELDS_UNKNOWN)
+        limit = {"not_listed": " ".join(notes)} if notes else {}
         return {"posts": posts, "more": len(rows) > end} | limit | self._account_limit
-
-    async def _unreadable_search_fields(self, row: Row) -> Row:
-        """Without Remit's plugin, add what the SEO plugin prints."""
-        settings = parse_search_settings(row)
-        printed = None if settings.through_plugin else await printed_result(self.read, row)
-        summary = search_summary(settings, None if isinstance(printed, CannotTell) else printed)
-        return {name: value for name, value in summary.items() if name == "search_result"}
 
     async def _term_id(self, kind: str, reference: str) -> str:
         """A name comes first, because a term may be named after a year."""
@@ -473,7 +475,8 @@ class WordPressBrowser:
             parent=post.parent,
             comment_status=row.get("comment_status", ""),
             meta_description=post.meta_description,
-            seo=seo_object(post.search.stored),
+            seo=readable_seo(post.search.stored),
+            social=post.search.stored.get(SOCIAL, {}),
             meta={name: meta[name] for name in self.custom_fields if name in meta},
             footnotes=str(meta.get("footnotes") or ""),
             cannot_edit=_why_not_editable(row),

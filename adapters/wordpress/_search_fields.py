@@ -15,23 +15,31 @@ from urllib.parse import parse_qs, urlsplit
 from adapters.wordpress.seo import DESCRIPTION_KEYS
 from adapters.wordpress.text_fields import plain_text
 from execution.ports._search import (
+    AIOSEO,
     CANONICAL,
     DESCRIPTION,
     INDEX,
     KEYPHRASE,
     NO_SEO_PLUGIN,
+    OTHER_SEO_PLUGIN,
     RANK_MATH,
+    SEO_FRAMEWORK,
+    SEOPRESS,
+    SLIM_SEO,
+    SOCIAL,
     TITLE,
     VARIABLE,
     YOAST,
     SearchResult,
     SearchSettings,
+    readable_seo,
     same_url,
-    seo_object,
 )
 
 FIELD: Final = "remit_seo"
 YOAST_HEAD: Final = "yoast_head_json"
+UNKNOWN: Final = "unknown"
+"""Stands for a value that is empty in Remit's storage, on a site where the theme or a plugin may print one."""
 _OWN_DESCRIPTION: Final = "_remit_description"
 _MEMBERS: Final = {
     TITLE: "title",
@@ -39,6 +47,7 @@ _MEMBERS: Final = {
     KEYPHRASE: "keyphrase",
     CANONICAL: "canonical",
     INDEX: "index",
+    SOCIAL: "social",
 }
 _META_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     TITLE: ("_yoast_wpseo_title", "rank_math_title", "_seopress_titles_title"),
@@ -56,8 +65,16 @@ LISTED_FIELDS: Final = ",".join(
 )
 """The `_fields` that a list needs."""
 _TEXTS: Final = (TITLE, DESCRIPTION, KEYPHRASE)
-_OTHER_PLUGIN: Final = "other"
-_PLUGINS: Final = {"yoast": YOAST, "rank-math": RANK_MATH, "": NO_SEO_PLUGIN}
+_PRINTED: Final = (TITLE, DESCRIPTION, CANONICAL, INDEX)
+_JETPACK_DESCRIPTION: Final = "advanced_seo_description"
+_KNOWN_PLUGINS: Final = {
+    "yoast": YOAST,
+    "rank-math": RANK_MATH,
+    "aioseo": AIOSEO,
+    "seopress": SEOPRESS,
+    "seo-framework": SEO_FRAMEWORK,
+    "slim-seo": SLIM_SEO,
+}
 _ALTERED_BY_SITE: Final = re.compile(r"&[#\w]+;?|[<\\]|%(?=[0-9a-fA-F]{2})")
 
 
@@ -65,12 +82,12 @@ def parse_search_settings(row: Mapping[str, Any]) -> SearchSettings:
     """Read a row of context=edit."""
     exposed = _object(row.get(FIELD))
     site = _object(exposed.get("site"))
+    page = _object(exposed.get("page"))
     head = _object(row.get(YOAST_HEAD))
-    plugin = _PLUGINS.get(str(site["plugin"]), _OTHER_PLUGIN) if "plugin" in site else _plugin_by_traces(row)
-    stored = _stored_in_meta(_object(row.get("meta")))
-    for name, member in _MEMBERS.items():
-        if member in exposed and (plugin != _OTHER_PLUGIN or (name == DESCRIPTION and not stored.get(name))):
-            stored[name] = _decode(name, exposed[member])
+    plugin = _seo_plugin(site, row)
+    stored, native = _stored_and_native(plugin, exposed, _object(row.get("meta")))
+    # Only Remit's plugin can rule out other printers, from version 1.4.
+    others_may_print = plugin not in _KNOWN_PLUGINS.values() and site.get("others_may_print") is not False
     return SearchSettings(
         stored=stored,
         seo_plugin=plugin,
@@ -78,18 +95,71 @@ def parse_search_settings(row: Mapping[str, Any]) -> SearchSettings:
         site_public=site.get("public"),
         default_index=site.get("index") is not False,
         title_template=str(site.get("title_template") or ""),
-        variables={"sitename": str(site.get("name")), "sep": str(site.get("separator")), "page": ""} if site else {},
+        variables=_variables(site),
         cached=parse_search_result(head, row) if head.get("title") else None,
         cached_image=_first_image(head),
+        native=native,
+        plugin_is_outdated=bool(site) and "others_may_print" not in site,
+        others_may_print=others_may_print,
+        sample_url=str(site.get("sample_url") or ""),
+        description_is_hidden=page.get("description_is_hidden") is True,
+        covered_description=_decode(DESCRIPTION, page.get("covered_description")),
+        title_frame=_title_frame(page),
+        can_force_index=site.get("can_force_index") is not False,
     )
 
 
-def empty_row(fields: frozenset[str], meta_keys: Mapping[str, str]) -> dict[str, Any]:
-    """Return the row of a post without values, for a type that has these fields."""
+def _seo_plugin(site: Mapping[str, Any], row: Mapping[str, Any]) -> str:
+    if "plugin" not in site:
+        return _plugin_by_traces(row)
+    if not site["plugin"]:
+        return NO_SEO_PLUGIN
+    return _KNOWN_PLUGINS.get(str(site["plugin"]), OTHER_SEO_PLUGIN)
+
+
+def _stored_and_native(
+    plugin: str, exposed: Mapping[str, Any], meta: Mapping[str, Any]
+) -> tuple[dict[str, Any], frozenset[str]]:
+    """Return the fields that can be written, and the names of those that an SEO plugin stores itself."""
+    in_meta = _stored_in_meta(meta)
+    native = frozenset(name for name, keys in _META_KEYS.items() if any(key in meta for key in keys))
+    if not exposed:
+        return in_meta, native
+    stored = {name: _decode(name, exposed[member]) for name, member in _MEMBERS.items() if member in exposed}
+    if plugin in _KNOWN_PLUGINS.values():
+        return stored, frozenset(stored)
+    if plugin == OTHER_SEO_PLUGIN:  # Remit's plugin refuses every other field, also those in `meta`
+        return {DESCRIPTION: in_meta.get(DESCRIPTION) or stored.get(DESCRIPTION, "")}, native & {DESCRIPTION}
+    if _JETPACK_DESCRIPTION in meta:
+        return stored | {DESCRIPTION: in_meta.get(DESCRIPTION, "")}, frozenset({DESCRIPTION})
+    return stored, frozenset()
+
+
+def _variables(site: Mapping[str, Any]) -> dict[str, str]:
+    members = {"sitename": "name", "sitedesc": "tagline", "sep": "separator"}
+    known = {name: str(site[member]) for name, member in members.items() if member in site}
+    return known | {"page": ""} if known else {}
+
+
+def _title_frame(page: Mapping[str, Any]) -> tuple[str, str]:
+    match page.get("title_frame"):
+        case [str(prefix), str(suffix)]:
+            return prefix, suffix
+        case _:
+            return "", ""
+
+
+def empty_row(meta_keys: Mapping[str, str], about: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return the row of a post without values. `about` describes Remit's plugin, if the type has its field."""
     row: dict[str, Any] = {"meta": dict.fromkeys(meta_keys, "")}
-    if FIELD in fields:
-        row[FIELD] = dict.fromkeys(_MEMBERS.values())
-    return row
+    if about is None:
+        return row
+    site = {"plugin": about["seo_plugin"]} if "seo_plugin" in about else {}
+    members = [member for name, member in _MEMBERS.items() if name != SOCIAL]
+    if isinstance(about.get("search_fields"), list):
+        members = about["search_fields"]
+        site["others_may_print"] = True
+    return row | {FIELD: dict.fromkeys(map(str, members)) | {"site": site}}
 
 
 def parse_search_result(printed: Mapping[str, Any], row: Mapping[str, Any]) -> SearchResult:
@@ -120,14 +190,26 @@ def with_search_fields(body: dict[str, Any], values: Mapping[str, Any]) -> dict[
 
 
 def search_summary(settings: SearchSettings, printed: SearchResult | None) -> dict[str, Any]:
-    """Describe a post to an agent. `search_result` has what the site prints for fields that cannot be read."""
-    summary = {name: value for name, value in settings.stored.items() if name == DESCRIPTION}
-    if seo := seo_object(settings.stored):
+    """Describe a post without its page. `search_result` has what the site prints for fields that cannot be read."""
+    values = dict(settings.stored) | dict.fromkeys(unknown_fields(settings), UNKNOWN)
+    summary = {name: value for name, value in values.items() if name == DESCRIPTION}
+    if seo := readable_seo(values):
         summary["seo"] = seo
-    unread = [member for name, member in _MEMBERS.items() if name not in settings.stored and name != KEYPHRASE]
+    if social := values.get(SOCIAL):
+        summary["social"] = social
+    unread = [_MEMBERS[name] for name in _PRINTED if name not in settings.stored]
     if printed is not None and unread:
         summary["search_result"] = {member: getattr(printed, member) for member in unread}
     return summary
+
+
+def unknown_fields(settings: SearchSettings) -> list[str]:
+    """Name the fields of Remit's own storage that do not tell what the page prints."""
+    own = [name for name in _PRINTED if name in settings.stored and name not in settings.native]
+    hidden = [DESCRIPTION] if settings.description_is_hidden and settings.stored.get(DESCRIPTION) else []
+    if settings.seo_plugin == NO_SEO_PLUGIN and not settings.others_may_print:
+        return [name for name in own if name in hidden]
+    return [name for name in own if settings.stored[name] in ("", None) or name in hidden]
 
 
 def _stored_in_meta(meta: Mapping[str, Any]) -> dict[str, Any]:
@@ -144,7 +226,7 @@ def _plugin_by_traces(row: Mapping[str, Any]) -> str:
     if YOAST_HEAD in row:
         return YOAST
     meta = _object(row.get("meta"))
-    keys = {"_yoast_wpseo_metadesc": YOAST, "rank_math_description": RANK_MATH}
+    keys = {"_yoast_wpseo_metadesc": YOAST, "rank_math_description": RANK_MATH, "_seopress_titles_desc": SEOPRESS}
     found = [plugin for key, plugin in keys.items() if key in meta]
     return found[0] if len(found) == 1 else ""
 
@@ -160,6 +242,8 @@ def _first_image(head: Mapping[str, Any]) -> str:
 def _decode(name: str, stored: object) -> Any:
     if name == INDEX:
         return stored if isinstance(stored, bool) else None
+    if name == SOCIAL:
+        return dict(_object(stored))
     text = stored if isinstance(stored, str) else ""
     return html.unescape(text) if name in _TEXTS else text
 

@@ -10,7 +10,13 @@ from adapters.transport._chained_write import ChainedWrite
 from adapters.transport.responses import Reply
 from adapters.transport.writes import HttpWrite
 from adapters.wordpress._read_cache import Keep
-from adapters.wordpress._search_fields import LISTED_FIELDS, empty_row, parse_search_result, parse_search_settings
+from adapters.wordpress._search_fields import (
+    FIELD,
+    LISTED_FIELDS,
+    empty_row,
+    parse_search_result,
+    parse_search_settings,
+)
 from adapters.wordpress._structure import WordPressStructure
 from adapters.wordpress.posts import parse_post, parse_response_json
 from adapters.wordpress.public_site import PublicSite
@@ -19,6 +25,7 @@ from adapters.wordpress.rest import API, PostNotFound, WordPressReader, is_block
 from execution.core.outcomes import CannotTell, Landed, WriteOutcome
 from execution.core.request import Prepared
 from execution.ports._search import RANK_MATH, SAVED_TWICE, SearchResult, SearchSettings
+from execution.ports.wordpress import PublicPage
 from execution.text._page_head import parse_head
 
 _RANK_MATH_RESULT: Final = "/wp-json/wp-abilities/v1/abilities/rank-math/get-post-seo-meta/run"
@@ -42,6 +49,14 @@ class WordPressSearch:
     async def result(self, post_id: str) -> SearchResult | CannotTell | None:
         row = await self._row(post_id)
         return row if isinstance(row, CannotTell) else await printed_result(self.read, row)
+
+    async def page(self, url: str) -> PublicPage | CannotTell:
+        # A failure is kept too, so that a page that times out delays a proposal only once.
+        known: PublicPage | CannotTell | None = self.read.cache.get(Keep.FOR_RUN, ("page", url))
+        if known is None:
+            known = await self.public.page(url, bypass_cache=True)
+            self.read.cache.put(Keep.FOR_RUN, ("page", url), known)
+        return known
 
     async def may_set_indexing(self) -> bool | CannotTell:
         authority = await self.read.authority()
@@ -76,7 +91,14 @@ class WordPressSearch:
         schema = await WordPressStructure(self.read, self.rest_base, self.public).schema()
         if isinstance(schema, CannotTell):
             return {} if is_blocked_route(schema) or schema.code in _UNUSABLE else schema
-        return empty_row(schema.fields, schema.custom_fields) if schema else {}
+        if schema is None:
+            return {}
+        if FIELD not in schema.fields:
+            return empty_row(schema.custom_fields, None)
+        about = await self.read.document("/wp-json/remit/v1/plugin", {})
+        if isinstance(about, CannotTell) and not is_blocked_route(about):
+            return about
+        return empty_row(schema.custom_fields, about if isinstance(about, dict) else {})
 
 
 def _classify_second_save(reply: Reply) -> WriteOutcome:

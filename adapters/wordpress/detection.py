@@ -28,9 +28,17 @@ REQUESTS_MAX: Final = 12
 _INDEX: Final = {"_fields": "namespaces,home,timezone_string,gmt_offset"}
 _INSIDE_SITE: Final = re.compile(r"/(?:wp-admin|wp-json|wp-content|[^/]+\.php)(?:/.*)?$")
 _SLUG_ONLY: Final = re.compile(r"(?:/index\.php)?/%postname%(?:/|\.html?)?")
-_SEO_NAMESPACES: Final = {"yoast/v1": "yoast", "rankmath/v1": "rank-math", "aioseo/v1": "other", "seopress/v1": "other"}
+_SEO_NAMESPACES: Final = {
+    "yoast/v1": "yoast",
+    "rankmath/v1": "rank-math",
+    "aioseo/v1": "aioseo",
+    "seopress/v1": "seopress",
+    "slim-seo": "slim-seo",
+}
+_SEO_PLUGINS: Final = (*_SEO_NAMESPACES.values(), "seo-framework", "other", "")
+_PLUGIN_FIELDS: Final = ("title", "description", "keyphrase", "canonical", "index", "social")
 _SEARCH_KEYS: Final = {
-    "title": ("_yoast_wpseo_title",),
+    "title": ("_yoast_wpseo_title", "_seopress_titles_title"),
     "description": DESCRIPTION_KEYS,
     "keyphrase": ("_yoast_wpseo_focuskw",),
 }
@@ -60,10 +68,14 @@ class DetectedSite:
     home: str = ""
     plugin_is_current: bool = False
     seo_plugin: str = ""
-    """`yoast`, `rank-math`, `other`, or empty if none was found."""
+    """`yoast`, `rank-math`, `aioseo`, `seopress`, `seo-framework`, `slim-seo`, `other`, or empty if none was found."""
     seo_plugin_version: str = ""
     exposed_search_fields: tuple[str, ...] = ()
     """The search fields that a post's own `meta` accepts."""
+    plugin_search_fields: tuple[str, ...] = ()
+    """The search fields that Remit's plugin can store."""
+    seo_plugin_denies_indexing: bool = False
+    """The SEO plugin's own form does not let this account set indexing."""
     is_closed_to_search_engines: bool = False
     """Only Remit's plugin reports this."""
     post_types: Mapping[str, str] = field(default_factory=dict, hash=False)
@@ -150,6 +162,8 @@ async def detect_site(url: str, user: str, password: str, network: NetworkSettin
         seo_plugin=_seo_plugin(about.get("seo_plugin"), index.get("namespaces")),
         seo_plugin_version=version if _VERSION.fullmatch(version) else "",
         exposed_search_fields=_exposed_search_fields(_as_object(post.get("meta"))),
+        plugin_search_fields=_plugin_search_fields(about),
+        seo_plugin_denies_indexing=about.get("seo_plugin_allows_indexing") is False,
         is_closed_to_search_engines=about.get("public") is False,
         post_types=post_types,
         publishable_types=_publishable_types(post_types, editable or {}),
@@ -159,10 +173,22 @@ async def detect_site(url: str, user: str, password: str, network: NetworkSettin
 
 def _seo_plugin(reported: JsonValue, namespaces: JsonValue) -> str:
     """Prefer what Remit's plugin reports, because an SEO plugin can have routes and print nothing."""
-    if reported in ("", *_SEO_NAMESPACES.values()):
+    if reported in _SEO_PLUGINS:
         return str(reported)
     offered = namespaces if isinstance(namespaces, list) else []
     return next((name for namespace, name in _SEO_NAMESPACES.items() if namespace in offered), "")
+
+
+def _plugin_search_fields(about: Mapping[str, JsonValue]) -> tuple[str, ...]:
+    """Version 1.3 of the plugin does not list them, and earlier ones do not name the SEO plugin either."""
+    listed = about.get("search_fields")
+    if isinstance(listed, list):
+        return tuple(name for name in _PLUGIN_FIELDS if name in listed)
+    if "seo_plugin" not in about:
+        return ()
+    if about["seo_plugin"] == "other":
+        return ("description",)
+    return tuple(name for name in _PLUGIN_FIELDS if name != "social")
 
 
 def _exposed_search_fields(meta: Mapping[str, JsonValue]) -> tuple[str, ...]:

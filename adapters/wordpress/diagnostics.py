@@ -24,7 +24,8 @@ from execution.core._host_obstacles import FIREWALL, HOST_OUTAGES, USERS_BLOCKED
 from execution.ports import Severity, Symptom
 from execution.views.causes import explain_transport_error
 
-PLUGIN_REVISION: Final = 3
+PLUGIN_REVISION: Final = 4
+_TWO_SEO_PLUGINS_REVISION: Final = 3
 _MUST_USE_REVISION: Final = 2
 UPLOAD_LIMITS_MIB: Final = (1, 2, 8)
 """Common limits. A body just over each one is tried."""
@@ -44,6 +45,10 @@ _INSTALL_PLUGIN: Final = (
     "Run `remit init --wordpress URL`, which writes wordpress/remit.zip into the home. "
     "Upload that file under Plugins > Add Plugin in WordPress, and activate it."
 )
+_OUTDATED_BESIDE: Final = {
+    "other": "cannot read the SEO plugin's fields, and its descriptions cover those of editors",
+    "rank-math": "does not refresh Rank Math's sitemap, and drops inherited robots settings when it sets indexing",
+}
 _FIXES: Final = {
     "not_authorised": f"{LOGIN_ADVICE} If they are correct, the header is being removed. {_HEADER}",
     "cannot_publish": f"The account cannot publish posts. {_ROLE}",
@@ -154,6 +159,11 @@ async def _check_plugin(system: HttpSystem) -> list[Symptom]:
         return [Symptom(code="site_not_indexed", severity=Severity.WARNING, detail=detail, fix=fix)]
     if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
         return []
+    if revision == _TWO_SEO_PLUGINS_REVISION:
+        lacks = _OUTDATED_BESIDE.get(str(about.get("seo_plugin")))
+        detail = f"the installed Remit plugin {lacks or 'is not the current version'}"
+        severity = Severity.WARNING if lacks else Severity.NOTE
+        return [Symptom(code="plugin_outdated", severity=severity, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _MUST_USE_REVISION:
         detail = "the installed Remit plugin cannot set canonical URLs, indexing or redirects"
         return [Symptom(code="plugin_outdated", severity=Severity.NOTE, detail=detail, fix=_INSTALL_PLUGIN)]

@@ -2,7 +2,7 @@
 /**
  * Plugin Name: Remit
  * Description: Lets Remit set a post's search appearance and redirect, and prevents duplicate and conflicting writes.
- * Version: 1.3
+ * Version: 1.4
  * Requires at least: 5.7
  * Requires PHP: 7.4
  * License: Apache-2.0
@@ -10,7 +10,9 @@
  *
  * The parts:
  *   remit-business-key.php   Business keys and If-Match. It also works alone, as a must-use plugin.
- *   seo-plugins.php          What differs between Yoast SEO, Rank Math and a site with neither.
+ *   seo-plugins.php          The known SEO plugins: their keys, defaults and caches.
+ *   seo-storage.php          Reads and writes those keys.
+ *   indexing.php             A post's noindex, beside its other robots settings.
  *   search-fields.php        The REST field remit_seo.
  *   head.php                 The tags that no SEO plugin prints.
  *   redirects.php            The REST field remit_redirect.
@@ -36,6 +38,8 @@ if (!function_exists('remit_keep_one_description')) {
 }
 
 require __DIR__ . '/includes/seo-plugins.php';
+require __DIR__ . '/includes/seo-storage.php';
+require __DIR__ . '/includes/indexing.php';
 require __DIR__ . '/includes/search-fields.php';
 require __DIR__ . '/includes/head.php';
 require __DIR__ . '/includes/redirects.php';
@@ -51,9 +55,11 @@ add_action('rest_api_init', function () {
         'methods' => 'GET',
         'callback' => fn() => [
             'version' => 1,
-            'revision' => 3,
+            'revision' => 4,
             'seo_plugin' => seo_plugin(),
             'seo_plugin_version' => seo_plugin_version(),
+            'search_fields' => search_field_names(),
+            'seo_plugin_allows_indexing' => seo_plugin_allows_indexing(),
             'public' => is_open_to_search_engines(),
         ],
         'permission_callback' => fn() => current_user_can('edit_posts'),

@@ -10,7 +10,7 @@ from typing import Any, Final, Self
 
 from execution.ports._reads import BASE_PREFIX, BASE_VERSION
 
-_OMITTED_IF_EMPTY: Final = ("seo", "custom_fields", "added_fields", "primary_category")
+_OMITTED_IF_EMPTY: Final = ("seo", "social", "custom_fields", "added_fields", "primary_category")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,6 +21,7 @@ class LivePost:
     categories, tags: names, in the order of their IDs. meta: only the custom fields that the operator allows.
     primary_category_id: 0 if it has none, and None if the site cannot store one.
     seo: the search fields that the site exposes, by their keys in a proposal's `seo`.
+    social: the post's own social fields that are set.
     custom_fields: the allowed ACF values and term names, by key. added_fields: the same as the site stores them.
     footnotes: as the block editor stores them, in JSON. Three fields hold a sentence of Remit's own, or nothing:
     cannot_edit: why the account cannot edit it. content_unused: why readers do not get its content. caution: what else
@@ -59,6 +60,7 @@ class LivePost:
     seo: Mapping[str, Any] = field(default_factory=dict)
     primary_category_id: int | None = None
     primary_category: str = ""
+    social: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def base_version(self) -> str:

@@ -16,7 +16,7 @@ from execution.core.events import canonical
 from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import ACF, TERMS, comparable_value
 from execution.ports._live_post import LivePost
-from execution.ports._search import CANONICAL, KEYPHRASE, TITLE, seo_fields
+from execution.ports._search import CANONICAL, KEYPHRASE, SOCIAL, TITLE, seo_fields
 
 META: Final = "meta."
 FOOTNOTES: Final = f"{META}footnotes"
@@ -60,6 +60,8 @@ def field_values(post: LivePost) -> dict[str, Any]:
         values[PRIMARY_CATEGORY] = post.primary_category_id
     values |= {META + key: value for key, value in post.meta.items()}
     values |= seo_fields(post.seo)
+    if post.social:  # stored reads have none, and their plans must keep their stamps
+        values[SOCIAL] = post.social
     return values | ({FOOTNOTES: post.footnotes} if post.footnotes else {})
 
 

@@ -17,6 +17,8 @@ PARTS_SCOPE: Final = "parts"
 """Adds a site's patterns, templates, menus, widgets and terms. An edit needs a read, so it also allows editing them."""
 RESULT_BYTES_MAX: Final = 1_048_576
 BASE_VERSION: Final = "base_version"
+AS_PRINTED: Final = "as_printed"
+"""A key in the read of a post. An agent gets its members in place of the stored values, which an edit starts from."""
 
 
 class ReadFailed(Exception):

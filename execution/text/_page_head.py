@@ -10,6 +10,7 @@ from typing import Final
 from execution.text.html_tokens import HtmlTag, tokenize_html
 
 _NOINDEX: Final = re.compile(r"(?:^|,)\s*(?:noindex|none)\b", re.IGNORECASE)
+_CARD_TAGS: Final = ("og:title", "og:description", "og:image")
 
 
 @dataclass(slots=True)
@@ -20,6 +21,8 @@ class PageHead:
     descriptions: list[str] = field(default_factory=list)
     canonicals: list[str] = field(default_factory=list)
     noindex: bool = False
+    card: dict[str, str] = field(default_factory=dict)
+    """The `title`, `description` and `image` for social networks."""
 
 
 def parse_head(html: str) -> PageHead:
@@ -42,6 +45,9 @@ def parse_head(html: str) -> PageHead:
 def _read_tag(tag: HtmlTag, head: PageHead) -> None:
     attributes = dict(tag.attributes)
     name = attributes.get("name", "").lower() if tag.name == "meta" else ""
+    property_name = attributes.get("property", name).lower() if tag.name == "meta" else ""
+    if property_name in _CARD_TAGS:
+        head.card.setdefault(property_name.removeprefix("og:"), attributes.get("content", ""))
     if name == "description":
         head.descriptions.append(attributes.get("content", ""))
     elif name in ("robots", "googlebot") and _NOINDEX.search(attributes.get("content", "")):

@@ -7,7 +7,7 @@ that the proposal wrote into its HTML.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final
 
 from execution.text._json_ld.documents import documents_in
@@ -46,8 +46,20 @@ class SearchResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ShareCard:
+    """What a social network shows for a link, as three lines of text."""
+
+    title: str
+    description: str
+    picture: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SearchView:
-    """`results` are by caption. `dropped` says that the site will not store the description."""
+    """`results` and `cards` are by caption. `dropped` says that the site will not store the description.
+
+    caveat: what Remit could not see when it made the results.
+    """
 
     results: dict[str, SearchResult]
     dropped: str
@@ -57,6 +69,8 @@ class SearchView:
     data_notes: list[str]
     sources: list[str]
     sources_note: str
+    cards: dict[str, ShareCard] = field(default_factory=dict)
+    caveat: str = ""
     not_checked: ClassVar[str] = "Remit has not checked that these values are true, or that they agree with the text."
 
     @property
@@ -68,9 +82,12 @@ class SearchView:
 def search_view(subject: Mapping[str, Any], html: str) -> SearchView:
     """Describe a request to publish or edit a post."""
     documents = documents_in(html)
+    search = subject.get("search") or {}
     sources = list(subject.get("sources") or ())
     return SearchView(
-        results=_results(subject.get("search")),
+        results=_results(search),
+        cards=_cards(search.get("card")),
+        caveat=search.get("caveat", ""),
         dropped=_DROPPED.format(subject["meta_description"]) if _drops_description(subject) else "",
         figures=[
             DataLine(0, collapse_whitespace(each.caption), collapse_whitespace(each.value))
@@ -87,15 +104,37 @@ def _drops_description(subject: Mapping[str, Any]) -> bool:
     return bool(subject.get("meta_description")) and "meta_description" in subject.get("difference", ())
 
 
-def _results(search: Mapping[str, Any] | None) -> dict[str, SearchResult]:
+def _results(search: Mapping[str, Any]) -> dict[str, SearchResult]:
     """Without the site's report there is none, because the post's title may not be its SEO title."""
-    if not search:
+    if "after" not in search:
         return {}
     after = SearchResult(**search["after"])
     if not search.get("before"):
         return {"": after}
     before = SearchResult(**search["before"])
     return {"Unchanged": after} if before == after else {"Before": before, "After": after}
+
+
+def _cards(card: Mapping[str, Any] | None) -> dict[str, ShareCard]:
+    if not card:
+        return {}
+    before = _share_card(card["before"])
+    after = _share_card(card["after"])
+    return {"Unchanged": after} if before == after else {"Before": before, "After": after}
+
+
+def _share_card(parts: Mapping[str, str | None]) -> ShareCard:
+    """None stands for a value that the site will choose."""
+
+    def text(name: str, chosen: str) -> str:
+        value = parts[name]
+        return chosen if value is None else value or f"(no {name})"
+
+    return ShareCard(
+        title=text("title", "(the site chooses a title)"),
+        description=text("description", "(the site chooses a text)"),
+        picture="Picture: " + text("image", "(the site chooses one, usually the featured image)"),
+    )
 
 
 def _sources_note(sources: list[str], html: str) -> str:

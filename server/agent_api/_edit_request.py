@@ -7,6 +7,7 @@ from typing import Final
 
 from execution.core.events import canonical
 from execution.ports._reads import BASE_PREFIX
+from execution.ports._search import SOCIAL
 from execution.proposal import Proposal
 from server.agent_api.arguments import ProposePublish
 from server.agent_api.errors import GatewayRefused, standard_refusal
@@ -27,7 +28,8 @@ def with_edit(proposal: Proposal, arguments: ProposePublish) -> Proposal:
     if not arguments.clear:
         values.pop("clear", None)
     if not (arguments.base_version or "").startswith(BASE_PREFIX):
-        if changes or arguments.clear:
+        # A whole article removes what it omits, except for the `seo` fields.
+        if changes or any(name != SOCIAL for name in arguments.clear or ()):
             raise GatewayRefused(standard_refusal("missing_argument", field="base_version", fix=_READ_FIRST))
         return replace(proposal, arguments=values)
     for name in ("tags", "categories"):

@@ -26,7 +26,7 @@ from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.ports._post_fields import parse_footnotes
-from execution.ports._reads import BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
+from execution.ports._reads import AS_PRINTED, BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import ALT_TEXT_REACH, MEDIA, PART_NAMES, TERM_KINDS, part_kind, writable_fields
 from execution.proposal import CommandView
 from execution.store._commands import registry
@@ -41,7 +41,17 @@ from server.agent_api.results import CommandList, CommandStatus, Edit, ReadResul
 from server.configuration.settings import Settings
 
 _INTERNAL: Final = frozenset(
-    {BASE_VERSION, "version", "raw_hash", "category_ids", "primary_category_id", "tag_ids", "added_fields", "caution"}
+    {
+        AS_PRINTED,
+        BASE_VERSION,
+        "version",
+        "raw_hash",
+        "category_ids",
+        "primary_category_id",
+        "tag_ids",
+        "added_fields",
+        "caution",
+    }
 )
 _HOW_TO_EDIT: Final = (
     "To change this post, send these arguments to `tool` with only what changes: `replacements` (each `old` is text of "
@@ -305,6 +315,7 @@ def _visible_post_fields(done: CompletedRead) -> CompletedRead:
     kept = {
         name: value for name, value in done.result.items() if name not in _INTERNAL and (value or name == "content")
     }
+    kept |= done.result.get(AS_PRINTED, {})
     if "footnotes" in kept:
         kept["footnotes"] = [note["content"] for note in parse_footnotes(kept["footnotes"])]
     # A proposed title or excerpt is plain text, so a copied "&amp;" would be shown to readers as written.

@@ -175,6 +175,7 @@ Clearable = Literal[
     "seo.keyphrase",
     "seo.canonical",
     "seo.index",
+    "seo.social",
     "structured_data",
     "sources",
 ]

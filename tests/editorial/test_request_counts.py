@@ -2,8 +2,11 @@
 
 import contextlib
 
+import pytest
+
 from tests.e2e.real import fresh_name, rows_of
-from tests.editorial.steps import applied, edit_of, new_article, paragraph, published, swap
+from tests.editorial.steps import applied, edit, edit_of, new_article, paragraph, published, swap
+from tests.support.wordpress.plugins import with_plugins
 
 
 @contextlib.contextmanager
@@ -54,3 +57,29 @@ async def test_an_edit_of_ten_posts(hosted_room, host, wordpress):
     with requests_at_most(host, 130):
         await applied(hosted_room, await hosted_room.propose(**edits[0], more_edits=edits[1:]))
     assert [row.content for row in rows_of(wordpress, name)] == [paragraph("You receive jam.")] * 10
+
+
+RELEASED_REQUESTS = {"": (13, 20, 20), "yoast": (13, 20, 19), "rank-math": (14, 20, 21), "theme": (13, 20, 20)}
+"""What release 0.8.0 needs in the next test, for an article and for two edits with their reads."""
+
+
+@pytest.mark.parametrize("seo", RELEASED_REQUESTS)
+async def test_search_checks_add_at_most_one_request(hosted_room, host, wordpress, seo):
+    room, counts = hosted_room, []
+
+    @contextlib.contextmanager
+    def counted():
+        before = len(host.seen)
+        yield
+        counts.append(len(host.seen) - before)
+
+    with with_plugins(wordpress, seo):
+        post = await room.write(title=fresh_name(), content=paragraph("You recieve jam."))
+        with counted():
+            await applied(room, await room.propose(**new_article(meta_description="Plums.")))
+        with counted():
+            await applied(room, await edit(room, post["id"], **swap("recieve", "receive")))
+        described = {} if seo == "theme" else {"meta_description": "Pears."}
+        with counted():
+            await applied(room, await edit(room, post["id"], title=fresh_name(), **described))
+    assert all(now <= released + 1 for now, released in zip(counts, RELEASED_REQUESTS[seo], strict=True)), counts

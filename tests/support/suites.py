@@ -313,6 +313,7 @@ THIRD_OF_THE_CASES = (
     "tests/editorial/test_host_obstacles.py",
     "tests/editorial/test_plugin_changes.py",
     "tests/editorial/test_search_appearance.py",
+    "tests/editorial/test_seo_plugins.py",
     "tests/editorial/test_site_setup.py",
     "tests/editorial/test_structured_data.py",
     "tests/editorial/test_undoing_publications.py",

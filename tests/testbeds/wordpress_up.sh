@@ -72,8 +72,9 @@ copy_site() { # a private copy with a configuration of its own
   rm -f "$SITE/.htaccess" "$SITE/wp-config.php"
   mkdir -p "$SITE/wp-content/uploads" "$SITE/wp-content/mu-plugins" "$SITE/wp-content/plugins"
   cp "$HERE/mu-next-write.php" "$HERE/mu-plain-http.php" "$SITE/wp-content/mu-plugins/"
+  cp -r "$HERE/wordpress_theme" "$SITE/wp-content/themes/own-tags"
   if [ -n "$REAL" ]; then
-    cp "$HERE/wordpress_plugins/catalog.php" "$SITE/wp-content/plugins/"
+    cp "$HERE"/wordpress_plugins/{catalog,tiny-seo}.php "$SITE/wp-content/plugins/"
     ln -s "$(realpath "$REAL")"/plugins/* "$SITE/wp-content/plugins/"
   else
     cp -r "$HERE/wordpress_plugins/." "$SITE/wp-content/plugins/"
@@ -159,10 +160,13 @@ PORT=$(python3 -I "$HERE/../support/ports.py")
 URL=http://127.0.0.1:$PORT
 php8.2 "$HERE/wordpress_install.php" "$SITE" "$URL" >"$DIR/passwords"
 if [ -n "$REAL" ]; then
-  for plugin in catalog.php wordpress-seo/wp-seo.php seo-by-rank-math/rank-math.php; do
+  for plugin in wordpress-seo/wp-seo.php seo-by-rank-math/rank-math.php all-in-one-seo-pack/all_in_one_seo_pack.php \
+    wp-seopress/seopress.php autodescription/autodescription.php slim-seo/slim-seo.php; do
+    [ -f "$SITE/wp-content/plugins/$plugin" ] || continue
+    php8.2 "$HERE/wordpress_activate.php" "$SITE" catalog.php
     php8.2 "$HERE/wordpress_activate.php" "$SITE" "$plugin"
+    php8.2 "$HERE/wordpress_activate.php" "$SITE"
   done
-  php8.2 "$HERE/wordpress_activate.php" "$SITE"
   if [ "$(id -u)" = 0 ]; then chown -R www-data "$SITE/wp-content/uploads"; fi
 fi
 start_front "$PORT"

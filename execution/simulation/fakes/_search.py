@@ -30,6 +30,9 @@ class FakeSearch:
     async def result(self, post_id: str) -> None:
         """Only an SEO plugin says what it will print."""
 
+    async def page(self, url: str) -> CannotTell:
+        return CannotTell(code="other_host")  # only Remit prints tags on the fake, so its page adds nothing
+
     async def may_set_indexing(self) -> bool:
         return True
 

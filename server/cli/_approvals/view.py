@@ -317,8 +317,13 @@ def _render_search(search: SearchView) -> Iterator[RenderableType]:
         yield text_line(f"\nSearch result, {caption.lower()}:" if caption else "\nSearch result:", "bold")
         lines = (result.url, result.title, result.description or result.placeholder, *result.remarks)
         yield quote_untrusted(filter(None, lines), {})
+    if search.caveat:
+        yield text_line(search.caveat)
     if search.dropped:
         yield quote_untrusted([search.dropped], {})
+    for caption, card in search.cards.items():
+        yield text_line(f"\nShare card, {caption.lower()}:", "bold")
+        yield quote_untrusted((card.title, card.description, card.picture), {})
     if search.data:
         yield text_line("\nStructured data, for search engines:", "bold")
         yield quote_untrusted(map(str, search.data), {})

@@ -13,9 +13,15 @@ from server.configuration.settings import Settings
 _SEO_NAMES: Final = {
     "yoast": "Yoast SEO",
     "rank-math": "Rank Math",
-    "other": "one other than Yoast SEO and Rank Math",
+    "aioseo": "All in One SEO",
+    "seopress": "SEOPress",
+    "seo-framework": "The SEO Framework",
+    "slim-seo": "Slim SEO",
+    "other": "one whose fields the installed Remit plugin cannot read",
     "": "none found",
 }
+_FIELD_NAMES: Final = {"canonical": "canonical URL", "index": "indexing", "social": "share card reset"}
+_EDITOR_FIELDS: Final = ("canonical", "index")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,15 +65,20 @@ class SiteReport:
         site = self.account.site
         section = self.settings.site[self.account.name]
         if not site.plugin_is_current:
-            gain = "descriptions" if site.seo_plugin == "other" else "all search fields"
+            gain = "a current sitemap, " if site.seo_plugin in ("rank-math", "seo-framework") else ""
             yield (
-                f"For {gain} and redirects, have an Administrator upload {self.archive} at "
+                f"For {gain}all search fields and redirects, have an Administrator upload {self.archive} at "
                 f"{site.url}/wp-admin/plugin-install.php?tab=upload and activate it. Then run this command again."
             )
         if section.key_strategy == "plugin" and not site.plugin:
             yield 'Warning: new proposals fail until the plugin is active again, or key_strategy is "slug".'
         if site.is_closed_to_search_engines:
             yield "Warning: the whole site is closed to search engines. See Settings > Reading in WordPress."
+        if site.seo_plugin_denies_indexing and not self.account.own_posts_only:
+            yield (
+                f"{_SEO_NAMES[site.seo_plugin]} does not let this account set a post's indexing or canonical URL in "
+                "WordPress. Remit's plugin does, so an approved proposal can set them."
+            )
         if unused := sorted(site.publishable_types.difference(section.post_types)):
             yield f"To let agents use a custom type ({', '.join(unused)}), add --post-type NAME."
         if self.settings.sandbox.start:
@@ -77,9 +88,9 @@ class SiteReport:
 
     def _search_fields(self) -> str:
         site = self.account.site
-        if site.plugin_is_current and site.seo_plugin != "other":
-            restricted = "" if self.account.own_posts_only else ", canonical URL, indexing"
-            return f"title, description, keyphrase{restricted}"
+        if site.plugin_search_fields:
+            denied = _EDITOR_FIELDS if self.account.own_posts_only else ()
+            return ", ".join(_FIELD_NAMES.get(name, name) for name in site.plugin_search_fields if name not in denied)
         if site.exposed_search_fields:
             return f"{', '.join(site.exposed_search_fields)} (of posts)"
         if site.plugin:

@@ -1,12 +1,16 @@
 """Switches the plugins of the running WordPress, and reads what a search engine gets.
 
-Yoast SEO, Rank Math and ACF are imitations, unless REMIT_TEST_WORDPRESS names a folder with the real ones.
+The SEO plugins and ACF are imitations, unless REMIT_TEST_WORDPRESS names a folder with the real ones.
 """
 
 import contextlib
 import http.client
+import io
 import shutil
+import subprocess
+import tarfile
 from html.parser import HTMLParser
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from adapters.wordpress_plugin._archive import write_archive
@@ -14,7 +18,17 @@ from tests.support.services import REST_MAX_S
 
 SEO_PLUGINS = ("yoast", "rank-math", "")
 CATALOG = 'post_types = { recipe = "recipes" }'
-SEO_FILES = {"yoast": "wordpress-seo/wp-seo.php", "rank-math": "seo-by-rank-math/rank-math.php"}
+SEO_FILES = {
+    "yoast": "wordpress-seo/wp-seo.php",
+    "rank-math": "seo-by-rank-math/rank-math.php",
+    "aioseo": "all-in-one-seo-pack/all_in_one_seo_pack.php",
+    "seopress": "wp-seopress/seopress.php",
+    "seo-framework": "autodescription/autodescription.php",
+    "slim-seo": "slim-seo/slim-seo.php",
+    "unknown": "tiny-seo.php",
+}
+RELEASED = "0da69a13"
+"""The commit of release 0.8.0."""
 FIELDS = ("title", "description", "keyphrase", "canonical", "index")
 META_KEYS = {
     "yoast": [f"_yoast_wpseo_{name}" for name in ("title", "metadesc", "focuskw", "canonical", "meta-robots-noindex")],
@@ -25,13 +39,19 @@ META_KEYS = {
 
 @contextlib.contextmanager
 def with_plugins(wordpress, seo="", *, remit=True, acf=False, permalinks="/%postname%/", public=True):
-    """Run the site with these plugins, and with the type and taxonomy of `catalog.php`. Calls can be nested."""
+    """Run the site with these plugins, and with the type and taxonomy of `catalog.php`. Calls can be nested.
+
+    `seo` can also be "theme", for a theme that prints its own tags. `remit` can be RELEASED.
+    """
     folder = wordpress.directory / "site/wp-content/plugins"
     if not (folder / "remit").exists():
         shutil.unpack_archive(write_archive(wordpress.directory), folder)
     files = ["advanced-custom-fields/acf.php"] if acf else []
-    files += ["catalog.php", "remit/remit.php"] if remit else ["catalog.php"]
-    files += [SEO_FILES[seo]] if seo else []
+    files.append("catalog.php")
+    if remit:
+        files.append(_released_plugin(folder) if remit == RELEASED else "remit/remit.php")
+    if seo not in ("", "theme"):
+        files.append(SEO_FILES[seo])
     items = "".join(f'i:{number};s:{len(file)}:"{file}";' for number, file in enumerate(files))
     options = {
         "active_plugins": f"a:{len(files)}:{{{items}}}",
@@ -39,11 +59,25 @@ def with_plugins(wordpress, seo="", *, remit=True, acf=False, permalinks="/%post
         "rewrite_rules": "",  # the next request builds them
         "blog_public": str(int(public)),
     }
+    if seo == "theme":
+        options |= {"template": "own-tags", "stylesheet": "own-tags"}
     before = _swap_options(wordpress, options)
     try:
         yield wordpress
     finally:
         _swap_options(wordpress, before)
+
+
+def _released_plugin(plugins):
+    folder = plugins / "remit-released"
+    if not folder.exists():
+        command = ["git", "archive", f"{RELEASED}:adapters/wordpress_plugin"]
+        (folder / "includes").mkdir(parents=True)
+        with tarfile.open(fileobj=io.BytesIO(subprocess.check_output(command, cwd=Path(__file__).parents[3]))) as files:
+            for file in files:
+                parent = folder if file.name == "remit.php" else folder / "includes"
+                (parent / file.name).write_bytes(files.extractfile(file).read())
+    return "remit-released/remit.php"
 
 
 def _swap_options(wordpress, options):
@@ -91,10 +125,14 @@ class Head(HTMLParser):
         self.canonicals = []
         self.images = []
         self.robots = set()
+        self.card = {}
 
     def handle_starttag(self, tag, attrs):
         values = dict(attrs)
-        match values.get("name") or values.get("property") or values.get("rel"):
+        name = (values.get("name") or values.get("property") or values.get("rel") or "").lower()
+        if name in ("og:title", "og:description", "og:image"):
+            self.card.setdefault(name.removeprefix("og:"), values["content"])
+        match name:
             case "description":
                 self.descriptions.append(values["content"])
             case "canonical":
@@ -102,7 +140,7 @@ class Head(HTMLParser):
             case "og:image":
                 self.images.append(values["content"])
             case "robots":
-                self.robots.update(values["content"].split(", "))
+                self.robots.update(flag.strip() for flag in values["content"].split(","))
 
     def handle_data(self, data):
         if self.lasttag == "title" and data.strip():

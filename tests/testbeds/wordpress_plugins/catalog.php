@@ -42,3 +42,9 @@ add_action('rest_api_init', fn() => register_rest_route('testbed/v1', '/meta/(?P
         return true;
     },
 ]));
+
+add_action('rest_api_init', fn() => register_rest_route('testbed/v1', '/aioseo/(?P<id>\d+)', [
+    'methods' => 'POST',
+    'permission_callback' => fn() => current_user_can('manage_options'),
+    'callback' => fn($request) => !AIOSEO\Plugin\Common\Models\Post::savePost((int) $request['id'], $request->get_json_params()),
+]));

@@ -30,7 +30,8 @@ function imitation_print_head($head_of) {
                 '<meta name="description" content="%s" />' => $head['description'] ?? '',
                 '<meta name="robots" content="%s" />' => implode(', ', $head['robots']),
                 '<link rel="canonical" href="%s" />' => $head['canonical'] ?? '',
-                '<meta property="og:title" content="%s" />' => $head['title'],
+                '<meta property="og:title" content="%s" />' => $head['og_title'] ?? '',
+                '<meta property="og:description" content="%s" />' => $head['og_description'] ?? '',
                 '<meta property="og:url" content="%s" />' => $head['og_url'],
                 '<meta property="og:image" content="%s" />' => $head['og_image'][0]['url'] ?? '',
             ];
@@ -43,8 +44,8 @@ function imitation_print_head($head_of) {
     });
 }
 
-/** Both plugins leave out empty values, and the canonical URL of a page that is not indexed. */
-function imitation_head($title, $description, $flags, $url, $image) {
+/** The plugins leave out empty values, and the canonical URL of a page that is not indexed. */
+function imitation_head($title, $description, $flags, $url, $image, $card_title = '', $card_description = '') {
     $flags = get_option('blog_public') ? $flags : ['noindex', 'nofollow'];
     $robots = [
         'index' => in_array('noindex', $flags) ? 'noindex' : 'index',
@@ -55,9 +56,29 @@ function imitation_head($title, $description, $flags, $url, $image) {
         'description' => $description,
         'robots' => $robots + array_diff(array_combine($flags, $flags), $robots, ['index']),
         'canonical' => $robots['index'] === 'index' ? $url : '',
+        'og_title' => $card_title ?: $title,
+        'og_description' => $card_description ?: $description,
         'og_url' => $url,
         'og_image' => $image ? [['url' => $image]] : [],
     ]);
+}
+
+/** Serve the newest posts at $path. With a $cache, the first response stays until that option is deleted. */
+function imitation_sitemap($path, $is_listed, $cache = '') {
+    add_action('wp_loaded', function () use ($path, $is_listed, $cache) {
+        if ($_SERVER['REQUEST_URI'] !== $path) {
+            return;
+        }
+        $xml = $cache ? get_option($cache) : '';
+        if (!$xml) {
+            $posts = array_filter(get_posts(['numberposts' => 50, 'orderby' => 'ID']), $is_listed);
+            $xml = '<urlset>' . implode(array_map(fn($post) => '<url><loc>' . get_permalink($post) . '</loc></url>', $posts)) . '</urlset>';
+        }
+        if ($cache) {
+            update_option($cache, $xml, false);
+        }
+        exit($xml);
+    });
 }
 
 function imitation_namespace($name) {

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
-from html import unescape
 from typing import Any, Final
 
 from execution.core.command import StepContext
-from execution.core.outcomes import CannotTell
 from execution.ports import Ports, WordPress
 from execution.ports._search import (
     CANONICAL,
@@ -17,6 +15,8 @@ from execution.ports._search import (
     INDEX,
     KEYPHRASE,
     LABELS,
+    OTHER_SEO_PLUGIN,
+    SOCIAL,
     TITLE,
     VARIABLE,
     SearchResult,
@@ -25,18 +25,44 @@ from execution.ports._search import (
     same_url,
 )
 from execution.sagas._purge_urls import live_url
-from execution.sagas.publishing._content.content import plain_text
+from execution.sagas.publishing._gates.share_card import ShareCardChange
 from execution.sagas.publishing._planning.edit_summary import describe_change, search_value_text
 from execution.sagas.publishing._site.field_lookup import require_read_result
-from execution.sagas.publishing._site.search.guard import written_values
-from execution.sagas.publishing._site.search.support import planned_values, result_of, settings_of
-from execution.sagas.publishing._site.search.templates import TITLE_VARIABLE, contains, filled, letters
+from execution.sagas.publishing._site.search.guard import MAY_HIDE_DESCRIPTION, gate_data, written_values
+from execution.sagas.publishing._site.search.public_head import (
+    CHANGE_IT_THERE,
+    UPDATE_PLUGIN,
+    PublicHead,
+    may_hide_description,
+    needs_newer_plugin,
+    public_head,
+    title_text,
+)
+from execution.sagas.publishing._site.search.support import (
+    advice_for_missing_field,
+    planned_values,
+    result_of,
+    settings_of,
+)
+from execution.sagas.publishing._site.search.templates import TITLE_VARIABLE, contains, filled, framed, letters
 from execution.sagas.publishing._site.target import resolved_params, site_of
 from execution.sagas.publishing.params import PublishParams, article_of
-from execution.text._page_head import parse_head
+from execution.text.notices import quote_excerpt
 
 _SHAPE_THE_RESULT: Final = frozenset({"title", "slug", "status", DESCRIPTION, *DEFAULTS})
 _MAY_BE_IN_THE_URL: Final = frozenset({"categories", "author", "date_gmt", "parent"})
+_IMAGE: Final = "featured_media"
+_MAY_HIDE: Final = (
+    "The theme or a plugin prints its own descriptions on this site. If it prints one on this page, that one stays, "
+    "and search engines do not get the proposed description."
+)
+_UNREAD_PAGE: Final = (
+    "Remit could not read a public page of this post. It may have a description from the theme or a plugin."
+)
+_UNREAD_DRAFT: Final = (
+    "Remit cannot read what the theme or a plugin sets for a post that is not public, such as another title or "
+    "noindex. It checks the page after publishing."
+)
 _CLOSED_SITE: Final = (
     "The whole site asks search engines not to index it. An administrator can change that in Settings > Reading."
 )
@@ -47,7 +73,10 @@ _CLOSED_HOME: Final = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _SearchChange:
-    """`before` is None for a new post. `draft` is what the SEO plugin prints for the staged draft, if it says so."""
+    """`before` is None for a new post. `draft` is what the SEO plugin prints for the staged draft, if it says so.
+
+    head: the post's public page. writes_image: the post gets another featured image, or loses it.
+    """
 
     settings: SearchSettings
     written: Mapping[str, Any]
@@ -55,6 +84,8 @@ class _SearchChange:
     new_title: str
     before: SearchResult | None
     draft: SearchResult | None
+    head: PublicHead
+    writes_image: bool
 
     def after(self) -> SearchResult:
         default = self.draft or _stored_result(replace(self.settings, stored={}), self.new_title)
@@ -69,12 +100,13 @@ class _SearchChange:
         )
 
     def _text(self, name: str, kept: str, of_draft: str) -> str:
-        if name not in self.written or name not in self.settings.stored:
+        if name not in self.written or name not in self.settings.stored or name in self.head.foreign:
             return kept
         template: str = self.written[name]
         if not template or (self.draft and VARIABLE.search(template)):
             return of_draft
-        return filled(template, self.new_title, self.settings)
+        text = filled(template, self.new_title, self.settings)
+        return framed(text, self.settings) if name == TITLE else text
 
     def _unwritten_title(self, default: str) -> str:
         if self.before is None:
@@ -89,7 +121,7 @@ class _SearchChange:
         """Whether the post gets a new title that its SEO title does not follow."""
         if self.before is None or TITLE in self.written or self.old_title == self.new_title:
             return False
-        if TITLE in self.settings.stored:
+        if self._has_readable_title():
             own = self.settings.stored[TITLE]
             return bool(own) and not TITLE_VARIABLE.search(own)
         if not contains(self.before.title, self.old_title):
@@ -108,16 +140,69 @@ class _SearchChange:
         if after.canonical and not same_url(after.canonical, url):
             yield f"The canonical URL is {after.canonical}, so search engines may list that page instead of this one."
         if self.keeps_old_title() and letters(after.title) != letters(self.new_title):
-            needs = "" if TITLE in self.settings.stored else ", which needs Remit's WordPress plugin"
-            yield (
-                f'The title changes, but search results keep the SEO title "{after.title}". '
-                f"To change that too, set seo.title{needs}."
-            )
+            yield f'The title changes, but search results keep the SEO title "{after.title}". {self._title_advice()}'
         elif self._may_keep_old_title():
             yield (
                 "The title changes, but if the post has its own SEO title, search results keep that one. "
-                "Remit cannot tell without its WordPress plugin."
+                "Remit cannot read that field on this site."
             )
+        yield from self._description_risks()
+        if self._is_unread() and self.settings.seo_plugin == OTHER_SEO_PLUGIN:
+            yield f"{_UNREAD_DRAFT} {UPDATE_PLUGIN}" if needs_newer_plugin(self.settings) else _UNREAD_DRAFT
+        if card := self.share_card():
+            yield from card.risks()
+
+    def caveat(self) -> str:
+        """Say that the result may be incomplete, where that is too common to be a risk."""
+        return _UNREAD_DRAFT if self._is_unread() and self.settings.seo_plugin != OTHER_SEO_PLUGIN else ""
+
+    def share_card(self) -> ShareCardChange | None:
+        """A new post has no card yet."""
+        if self.before is None:
+            return None
+        stored = self.settings.stored
+        return ShareCardChange(
+            settings=self.settings,
+            head=self.head.tags,
+            before=self.before,
+            after=self.after(),
+            old_title=self.old_title,
+            new_title=self.new_title,
+            social=self.written.get(SOCIAL, stored.get(SOCIAL, {})),
+            writes_description=self._changes_description(),
+            writes_image=self.writes_image,
+        )
+
+    def _changes_description(self) -> bool:
+        stored = self.settings.stored.get(DESCRIPTION)
+        return stored is not None and self.written.get(DESCRIPTION, stored) != stored
+
+    def _is_unread(self) -> bool:
+        """Whether someone else may have settings for the post that neither its fields nor its page show."""
+        return self.settings.others_may_print and self.head.tags is None and self.draft is None
+
+    def _has_readable_title(self) -> bool:
+        return TITLE in self.settings.stored and TITLE not in self.head.foreign
+
+    def _title_advice(self) -> str:
+        if self._has_readable_title():
+            return "To change that too, set seo.title."
+        if TITLE in self.settings.stored:
+            return f"It comes from the theme or a plugin. {CHANGE_IT_THERE}"
+        return f"Remit cannot change it. {advice_for_missing_field(self.settings)}"
+
+    def _description_risks(self) -> Iterator[str]:
+        if not self._changes_description():
+            return
+        if covered := self.settings.covered_description:
+            yield f"This also replaces {quote_excerpt(covered)}, which the SEO plugin stores but does not print."
+        if DESCRIPTION in self.settings.native:
+            if self.head.tags is not None and len(self.head.tags.descriptions) > 1:
+                yield "The page prints several descriptions. Remit changes only that of the SEO plugin."
+            return
+        is_unread = self.before is not None and self.head.tags is None and self.settings.others_may_print
+        if is_unread and not self.settings.stored[DESCRIPTION]:
+            yield _UNREAD_PAGE
 
     def _may_keep_old_title(self) -> bool:
         """Without a draft to compare, an SEO title that contains the post's title looks like the site's template."""
@@ -145,22 +230,54 @@ async def with_search_preview(ports: Ports, context: StepContext, subject: Mappi
     article = await article_of(ports, context)
     url = subject["target"]["url"]
     written = {*(article.only or ()), *article.fields}
+    image = article.fields.get(_IMAGE, int(article.featured_media or 0) if article.writes(_IMAGE) else None)
     if article.only is not None and not (written & _SHAPE_THE_RESULT or await _moves(site, params, written, url)):
-        return subject
-    title = _title_text(article.title) if article.writes("title") else None
-    change = await _read_change(site, params, written_values(article), title, subject["baseline"]["post_id"])
+        return subject if image is None else await _with_card_of_image(site, params, subject, image)
+    title = title_text(article.title) if article.writes("title") else None
+    change = await _read_change(site, params, written_values(article), title, subject["baseline"]["post_id"], image)
     closed = await _closed_site_risk(site, params, change.settings)
     after = replace(change.after(), index=False) if closed == _CLOSED_SITE else change.after()
-    search = {"after": asdict(after) | {"url": url}}
+    search: dict[str, Any] = {"after": asdict(after) | {"url": url}}
     if change.before is not None:
         post = require_read_result(await site.field_values(post_id=subject["target"]["post_id"]))
         search["before"] = asdict(change.before) | {"url": live_url(post["url"], params.url)}
+    card = change.share_card()
+    more = {"card": card and card.cards(), "caveat": change.caveat()}
+    may_hide = [_MAY_HIDE] if MAY_HIDE_DESCRIPTION in gate_data(context) else []
     added = {
-        "search": search,
-        "search_risks": list(change.risks(url, closed)),
+        "search": search | {name: value for name, value in more.items() if value},
+        "search_risks": [*change.risks(url, closed), *may_hide],
         "settings": subject.get("settings", {}) | change.rows(),
     }
     return {**subject, **{name: value for name, value in added.items() if value}}
+
+
+async def _with_card_of_image(
+    site: WordPress, params: PublishParams, subject: Mapping[str, Any], image: int
+) -> Mapping[str, Any]:
+    """A new featured image changes the share card, and not the search result."""
+    card = await _card_of_image(site, params, image, in_plan=False)
+    cards = card.cards()
+    added = {"search": {"card": cards} if cards else {}, "search_risks": list(card.risks())}
+    return {**subject, **{name: value for name, value in added.items() if value}}
+
+
+async def _card_of_image(site: WordPress, params: PublishParams, image: int, *, in_plan: bool) -> ShareCardChange:
+    settings = await settings_of(site, params.post_id)
+    post = require_read_result(await site.field_values(post_id=params.post_id or ""))
+    may_have_card = bool(settings.native) or settings.others_may_print
+    head = await public_head(site, params, settings) if may_have_card and not in_plan else PublicHead()
+    return ShareCardChange(
+        settings=settings,
+        head=head.tags,
+        before=SearchResult(),
+        after=SearchResult(),
+        old_title="",
+        new_title="",
+        social=settings.stored.get(SOCIAL, {}),
+        writes_description=False,
+        writes_image=image != post[_IMAGE],
+    )
 
 
 async def _moves(site: WordPress, params: PublishParams, written: set[str], url: str) -> bool:
@@ -174,22 +291,42 @@ async def _moves(site: WordPress, params: PublishParams, written: set[str], url:
 async def risks_of_edit(site: WordPress, params: PublishParams, url: str) -> list[str]:
     """Return the risks of an edit in a plan, which has no draft yet. Raises Unprepared."""
     written = planned_values(params)
+    image = _planned_image(params)
     if _SHAPE_THE_RESULT.isdisjoint((*params.named, *written)):
-        return []
-    change = await _read_change(site, params, written, params.title if "title" in params.named else None, None)
-    return list(change.risks(url, await _closed_site_risk(site, params, change.settings)))
+        return [] if image is None else list((await _card_of_image(site, params, image, in_plan=True)).risks())
+    title = params.title if "title" in params.named else None
+    change = await _read_change(site, params, written, title, None, image)
+    may_hide = [_MAY_HIDE] if await may_hide_description(site, params, change.settings) else []
+    return [*change.risks(url, await _closed_site_risk(site, params, change.settings)), *may_hide]
+
+
+def _planned_image(params: PublishParams) -> int | None:
+    """An edit in a plan can only remove the featured image, or restore an earlier one."""
+    restored: int | None = (params.edit or {}).get("writes", {}).get(_IMAGE)
+    return 0 if _IMAGE in params.named else restored
 
 
 async def _read_change(
-    site: WordPress, params: PublishParams, written: Mapping[str, Any], title: str | None, draft_id: str | None
+    site: WordPress,
+    params: PublishParams,
+    written: Mapping[str, Any],
+    title: str | None,
+    draft_id: str | None,
+    image: int | None,
 ) -> _SearchChange:
     settings = await settings_of(site, params.post_id or draft_id)
     old_title = ""
     before = None
+    head = PublicHead()
+    writes_image = False
     if params.post_id is not None:
         post = require_read_result(await site.field_values(post_id=params.post_id))
-        old_title = _title_text(post["title"])
-        printed = await result_of(site, params.post_id) or await _public_result(site, params, post)
+        old_title = title_text(post["title"])
+        writes_image = image not in (None, post[_IMAGE])
+        printed = await result_of(site, params.post_id)
+        if printed is None or draft_id is not None:  # a plan has no draft, and shows no share card
+            head = await public_head(site, params, settings)
+        printed = printed or _public_result(head, old_title)
         before = _with_stored(printed, settings) if printed else _stored_result(settings, old_title)
     draft = await result_of(site, draft_id)
     return _SearchChange(
@@ -199,31 +336,27 @@ async def _read_change(
         new_title=old_title if title is None else title,
         before=before,
         draft=draft,
+        head=head,
+        writes_image=writes_image,
     )
 
 
-async def _public_result(site: WordPress, params: PublishParams, post: Mapping[str, Any]) -> SearchResult | None:
-    """A page that cannot be fetched does not hold up the approval."""
-    if post["status"] != "publish" or not params.verify_page or site.structure is None:
+def _public_result(head: PublicHead, title: str) -> SearchResult | None:
+    if head.tags is None:
         return None
-    url = live_url(post["url"], params.url)
-    page = await site.public_page(url=url, bypass_cache=True)
-    if isinstance(page, CannotTell) or page.cached or page.post_id not in ("", params.post_id):
-        return None
-    head = parse_head(page.html)
-    foreign = (each for each in head.canonicals if not same_url(each, url) and not same_url(each, post["url"]))
+    others = (each for each in head.tags.canonicals if not any(same_url(each, url) for url in head.urls))
     return SearchResult(
-        title=head.title or _title_text(post["title"]),
-        description=next(iter(head.descriptions), ""),
-        canonical=next(foreign, ""),
-        index=not head.noindex,
+        title=head.tags.title or title,
+        description=next(iter(head.tags.descriptions), ""),
+        canonical=next(others, ""),
+        index=not head.tags.noindex,
     )
 
 
 def _stored_result(settings: SearchSettings, title: str) -> SearchResult:
     index = settings.stored.get(INDEX)
     result = SearchResult(
-        title=filled(settings.stored.get(TITLE) or settings.title_template, title, settings) or title,
+        title=framed(filled(settings.stored.get(TITLE) or settings.title_template, title, settings) or title, settings),
         description=filled(settings.stored.get(DESCRIPTION, ""), title, settings),
         index=settings.default_index if index is None else index,
     )
@@ -233,7 +366,10 @@ def _stored_result(settings: SearchSettings, title: str) -> SearchResult:
 def _with_stored(result: SearchResult, settings: SearchSettings) -> SearchResult:
     """A page never prints its keyphrase, and prints no canonical URL while it has noindex."""
     keyphrase = settings.stored.get(KEYPHRASE, result.keyphrase)
-    return replace(result, keyphrase=keyphrase, canonical=settings.stored.get(CANONICAL, result.canonical))
+    canonical = settings.stored.get(CANONICAL, result.canonical)
+    if CANONICAL not in settings.native:  # someone else may print one
+        canonical = result.canonical or canonical
+    return replace(result, keyphrase=keyphrase, canonical=canonical)
 
 
 async def _closed_site_risk(site: WordPress, params: PublishParams, settings: SearchSettings) -> str:
@@ -249,7 +385,3 @@ async def _closed_site_risk(site: WordPress, params: PublishParams, settings: Se
 
 def _around(text: str, title: str) -> str:
     return letters(text).replace(letters(title), "", 1)
-
-
-def _title_text(html: str) -> str:
-    return plain_text(html) if "<" in html else unescape(html)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from difflib import SequenceMatcher
 from html import unescape
 from itertools import islice
@@ -12,7 +13,7 @@ from execution.core.events import canonical
 from execution.ports._custom_fields import added_field_label, added_field_name
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import FOOTNOTES, META
-from execution.ports._search import LABELS, SEO
+from execution.ports._search import LABELS, SEO, SOCIAL
 from execution.sagas.publishing.params import PublishParams
 
 PASSAGES_MAX: Final = 10
@@ -70,7 +71,8 @@ def value_pairs(params: PublishParams, base: LivePost) -> dict[str, tuple[Any, A
     proposed = {"date_gmt" if name == "date" else name: value for name, value in (params.fields or {}).items()}
     custom = dict(_custom_pair(base, key, value) for key, value in proposed.pop("custom_fields", {}).items())
     for key, value in proposed.pop("seo", {}).items():
-        custom[SEO + key] = (search_value_text(value), search_value_text(base.seo.get(key)))
+        earlier = base.social if SEO + key == SOCIAL else base.seo.get(key)
+        custom[SEO + key] = (search_value_text(value), search_value_text(earlier))
     others = {name: (value, getattr(base, name, "")) for name, value in proposed.items()}
     return {name: pair for name, pair in named.items() if name in params.named} | others | custom
 
@@ -87,10 +89,12 @@ def label_of(name: str) -> str:
     return _LABELS.get(name) or added_field_label(name) or name.replace(META, "custom field ", 1)
 
 
-def search_value_text(value: str | bool | None) -> str:
+def search_value_text(value: str | bool | Mapping[str, str] | None) -> str:
     """Show the value of a `seo` field."""
     if isinstance(value, bool):
         return "index" if value else "noindex"
+    if isinstance(value, Mapping):
+        return "; ".join(f"{name}: {unescape(text)}" for name, text in sorted(value.items())) or "not set"
     return value or "not set"
 
 

@@ -22,6 +22,7 @@ from execution.core.outcomes import Receipt
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, field_hash, field_hashes, field_values
 from execution.ports._reads import PARTS_SCOPE
+from execution.ports._search import SOCIAL
 from execution.ports._site_parts import STAMPS, part_kind
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._planning.edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
@@ -105,7 +106,7 @@ def plan_undo(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
     # With the old post as its own base, none of its pictures or links counts as new.
     plan = plan_as_whole(plan_whole, replace(proposal, arguments={}, base=restore["post"]), after, before.content)
     named = tuple(name for name in (*_BY_NAME, "status") if name in stamps)
-    earlier = field_values(before) | restore.get("values", {})
+    earlier = {SOCIAL: {}} | field_values(before) | restore.get("values", {})
     writes = {name: value for name, value in earlier.items() if name in stamps and name not in named}
     edit: dict[str, Any] = {
         "raw": {name: getattr(before, name) for name in ("title", "excerpt") if name in named},

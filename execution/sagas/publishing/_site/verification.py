@@ -28,7 +28,14 @@ from execution.ports._post_fields import SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.content import plain_text
-from execution.sagas.publishing._site.search.guard import record_draft, recorded_stamps, written_values
+from execution.sagas.publishing._site.search.guard import (
+    MAY_HIDE_DESCRIPTION,
+    REMOVED_CARD,
+    gate_data,
+    record_draft,
+    recorded_stamps,
+    written_values,
+)
 from execution.sagas.publishing._site.search.head_check import ExpectedHead
 from execution.sagas.publishing._site.search.support import settings_of
 from execution.sagas.publishing._site.target import PUBLISH, site_of
@@ -273,6 +280,8 @@ async def _expected_head(ports: Ports, context: StepContext, article: Article, s
         urls=(seen.receipt.reference, live_url(seen.receipt.reference, context.params["url"])),
         title=_shown_text(article.title),
         html=f"{article.excerpt} {article.content}",
+        may_hide_description=MAY_HIDE_DESCRIPTION in gate_data(context),
+        removed_card=json.loads(gate_data(context).get(REMOVED_CARD, "{}")),
     )
 
 

@@ -12,8 +12,9 @@ from execution.core._calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, SAVED_DAYS
 from execution.core.command import Command, SagaState
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, VISIBILITY, changed_fields
+from execution.ports._search import SOCIAL
 from execution.proposal import IntakeRefused
-from execution.sagas.publishing._planning.edit_summary import describe_change, label_of, value_pairs
+from execution.sagas.publishing._planning.edit_summary import describe_change, label_of, search_value_text, value_pairs
 from execution.sagas.publishing._planning.edit_undo import Reversal, as_left_by_edit, receipt_of, recorded_stamps
 from execution.sagas.publishing._site.replaced_post import load_replaced_post
 from execution.sagas.publishing._site.target import PUBLISH
@@ -74,6 +75,8 @@ def _shown_values(
         if name in _TERMS:
             earlier = replaced.get(name) or [f"#{term_id}" for term_id in saved[name]]
             shown[name] = describe_change(", ".join(earlier), ", ".join(subject.get(name, ())))
+        elif name == SOCIAL:
+            shown[name] = search_value_text(saved[name])
         elif not isinstance(saved[name], str) and label_of(name) in settings:  # an ID would tell a person nothing
             shown[name] = f"as before the change to {settings[label_of(name)]}"
         elif name in proposed:

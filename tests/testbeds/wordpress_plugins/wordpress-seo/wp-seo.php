@@ -23,7 +23,8 @@ class YoastImitation {
 
     function build_indexable($id) {
         $cached = ['url' => get_permalink($id), 'image' => get_the_post_thumbnail_url($id, 'full')];
-        foreach (['title', 'metadesc', 'canonical', 'meta-robots-noindex', 'meta-robots-nofollow'] as $name) {
+        $social = ['opengraph-title', 'opengraph-description', 'opengraph-image'];
+        foreach (['title', 'metadesc', 'canonical', 'meta-robots-noindex', 'meta-robots-nofollow', ...$social] as $name) {
             $cached[$name] = get_post_meta($id, "_yoast_wpseo_$name", true);
         }
         update_option("yoast_imitation_$id", $cached, false);
@@ -38,7 +39,9 @@ class YoastImitation {
             wpseo_replace_vars($cached['metadesc'], $post),
             array_keys(array_filter($flags)),
             urldecode($cached['canonical'] ?: $cached['url']),
-            $cached['image'],
+            $cached['opengraph-image'] ?: $cached['image'],
+            wpseo_replace_vars($cached['opengraph-title'], $post),
+            wpseo_replace_vars($cached['opengraph-description'], $post),
         );
     }
 }
@@ -88,4 +91,5 @@ add_action('rest_api_init', fn() => register_rest_field(get_post_types(['public'
     'get_callback' => fn($row) => YoastImitation::head(get_post($row['id'])),
 ]));
 imitation_namespace('yoast/v1');
+imitation_sitemap('/post-sitemap.xml', fn($post) => $post->{'_yoast_wpseo_meta-robots-noindex'} !== '1');
 imitation_print_head('YoastImitation::head');

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace
+from html import unescape
 from typing import Any, Final
 
 from execution.core.command import StepContext
@@ -18,8 +19,10 @@ from execution.core.outcomes import BASE_CHANGED, Absent, CannotTell, Foreign, L
 from execution.ports import Article, Ports, WordPress
 from execution.ports._custom_fields import ACF, TERMS, only_added_fields, proposed_added_fields
 from execution.ports._post_fields import field_hash
-from execution.ports._search import CANONICAL, DEFAULTS, DESCRIPTION, INDEX, VARIABLE, SearchSettings
+from execution.ports._search import CANONICAL, DEFAULTS, DESCRIPTION, INDEX, SOCIAL, VARIABLE, SearchSettings
 from execution.sagas.publishing._site.field_lookup import require_read_result
+from execution.sagas.publishing._site.search.head_check import card_stamp
+from execution.sagas.publishing._site.search.public_head import may_hide_description
 from execution.sagas.publishing._site.search.support import planned_values, result_of, settings_of
 from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.sagas.publishing.params import (
@@ -36,6 +39,10 @@ REPORTED: Final = ("indexing", "canonical_url")
 """Without Remit's plugin, these two can be read from the SEO plugin but not written."""
 IMAGE_BEFORE: Final = "image_before"
 """A key in the gate's receipt: the ID of the featured image, and the stamp of the og:image that was cached for it."""
+MAY_HIDE_DESCRIPTION: Final = "may_hide_description"
+"""A key in the gate's receipt: the approver is told that the page may print someone else's description."""
+REMOVED_CARD: Final = "removed_card"
+"""A key in the gate's receipt: as JSON, the stamps of the title and description that a reset removes from the card."""
 _DECIDE_LISTING: Final = (INDEX, CANONICAL, *REPORTED)
 
 
@@ -59,8 +66,13 @@ async def record_target(site: WordPress, params: PublishParams, settings: Search
     has_variables = DESCRIPTION in settings.stored and VARIABLE.search(params.meta_description)
     if settings.through_plugin or (has_variables and settings.seo_plugin):
         data[RAW_DESCRIPTION] = True
+    if await may_hide_description(site, params, settings):
+        data[MAY_HIDE_DESCRIPTION] = True
     if params.post_id is None:
         return data
+    if planned_values(params).get(SOCIAL) == {}:
+        texts = {name: text for name, text in settings.stored[SOCIAL].items() if name in ("title", "description")}
+        data[REMOVED_CARD] = canonical({name: card_stamp(unescape(text)) for name, text in texts.items()})
     post = require_read_result(await site.field_values(post_id=params.post_id))
     names = set(planned_values(params)) | proposed_added_fields(params.fields, post)
     if post["status"] != "publish":
@@ -84,6 +96,12 @@ async def _stamps_entry(site: WordPress, post_id: str, names: set[str]) -> dict[
     values = await current_values(site, post_id, names)
     stamps = {name: field_hash(name, value) for name, value in values.items()}
     return {SEARCH_STAMPS: canonical(stamps)} if stamps else {}
+
+
+def gate_data(context: StepContext) -> Mapping[str, Any]:
+    """Return what CHECK_POST_FIELDS recorded, which is nothing if it did not run."""
+    receipt = context.receipts.get(CHECK_FIELDS)
+    return {} if receipt is None else receipt.data
 
 
 def recorded_stamps(context: StepContext, step: str) -> dict[str, str]:

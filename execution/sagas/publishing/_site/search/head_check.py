@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from execution.ports._post_fields import field_hash
 from execution.ports._search import CANONICAL, DESCRIPTION, INDEX, RANK_MATH, TITLE, YOAST, SearchSettings, same_url
-from execution.sagas.publishing._site.search.templates import contains, is_rendering
+from execution.sagas.publishing._site.search.templates import contains, framed, is_rendering, letters
 from execution.text._page_head import PageHead
 from execution.text.comparison import shows_text
 from execution.text.notices import quote_excerpt
@@ -19,6 +19,8 @@ class ExpectedHead:
     """written: the values that the site stored. replaced: the stamps of the values before that.
 
     urls: the post's own URLs. title, html: the post's texts, from which the site makes its defaults.
+    may_hide_description: the approver was told that someone else's description may stay.
+    removed_card: the `card_stamp` of each text that was removed from the post's own share card.
     """
 
     written: Mapping[str, Any]
@@ -27,12 +29,14 @@ class ExpectedHead:
     urls: tuple[str, ...]
     title: str
     html: str
+    may_hide_description: bool = False
+    removed_card: Mapping[str, str] = field(default_factory=dict)
 
     def problems(self, head: PageHead) -> Iterator[str]:
         """Say where the page contradicts what was approved."""
         if not self._is_printed(TITLE, [head.title]):
             yield f"Its title for search engines is {quote_excerpt(head.title)}, which is not the approved one."
-        if not self._is_printed(DESCRIPTION, head.descriptions):
+        if not self._is_printed(DESCRIPTION, head.descriptions) and not self._hides_description(head):
             yield "Its meta description is missing or is not the approved one."
         if not self._has_canonical(head):
             yield "Its canonical URL is missing or is not the approved one."
@@ -41,6 +45,7 @@ class ExpectedHead:
         if head.noindex and self._expects_indexing():
             yield "It still has noindex."
         yield from self._leftovers(head)
+        yield from self._card_leftovers(head)
 
     def notes(self, head: PageHead) -> Iterator[str]:
         """Say what else keeps the page out of search results. The approval may have had no way to show it."""
@@ -48,17 +53,36 @@ class ExpectedHead:
             yield "The public page has noindex, so search engines leave it out."
         if not self.written.get(CANONICAL) and (foreign := self._foreign_canonicals(head)):
             yield f"The public page names {quote_excerpt(foreign[0])} as its canonical URL."
+        if self._hides_description(head):
+            printed = quote_excerpt(head.descriptions[0])
+            yield f"The public page prints the description {printed} from its theme or a plugin, not the proposed one."
+
+    def _hides_description(self, head: PageHead) -> bool:
+        if not self.may_hide_description or not head.descriptions:
+            return False
+        return not self._is_printed(DESCRIPTION, head.descriptions)
+
+    def _card_leftovers(self, head: PageHead) -> Iterator[str]:
+        """A removed text may also be what the site makes of the article."""
+        article = " ".join((head.title, *head.descriptions, self.title, self.html))
+        for name, stamp in self.removed_card.items():
+            printed = head.card.get(name, "")
+            if card_stamp(printed) == stamp and not contains(article, printed):
+                yield f"Its share card still has the removed {name}."
 
     def _is_printed(self, name: str, printed: list[str]) -> bool:
         template = self.written.get(name, "").strip()
         if not template:
             return True
-        if self.settings.seo_plugin not in (YOAST, RANK_MATH) and printed == [template]:
-            return True  # the site has no variables
+        is_own = name not in self.settings.native and self.settings.seo_plugin not in (YOAST, RANK_MATH)
+        if is_own and printed == [template]:
+            return True  # Remit's own storage has no variables
+        if name == TITLE:
+            template = framed(template, self.settings)
         if name == TITLE and self.settings.seo_plugin == RANK_MATH:  # it has an option to capitalize titles
             return is_rendering(template.casefold(), printed[0].casefold())
         # A template of only variables may come to nothing, and then the tag is left out.
-        return all(is_rendering(template, each) for each in printed or [""])
+        return all(is_rendering(template, each, self.settings.seo_plugin) for each in printed or [""])
 
     def _has_canonical(self, head: PageHead) -> bool:
         wanted = self.written.get(CANONICAL)
@@ -89,3 +113,8 @@ class ExpectedHead:
 
     def _foreign_canonicals(self, head: PageHead) -> list[str]:
         return [each for each in head.canonicals if not any(same_url(each, url) for url in self.urls)]
+
+
+def card_stamp(text: str) -> str:
+    """Hash a text of a share card, whatever the site does to its punctuation."""
+    return field_hash("card", letters(text))

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.ports import WordPress
 from execution.ports._search import (
+    AIOSEO,
     CANONICAL,
     DEFAULTS,
     DESCRIPTION,
     INDEX,
     NO_SEO_PLUGIN,
     RANK_MATH,
+    SEO_FRAMEWORK,
+    SEOPRESS,
+    SLIM_SEO,
+    SOCIAL,
     TITLE,
     VARIABLE,
     YOAST,
@@ -21,18 +27,26 @@ from execution.ports._search import (
     ShowsSearch,
 )
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
+from execution.sagas.publishing._site.search.public_head import UPDATE_PLUGIN, refuse_foreign_values
 from execution.sagas.publishing.params import PublishParams, proposed_seo
+from execution.text.notices import quote_excerpt
 
 _INSTALL: Final = (
     "That needs Remit's WordPress plugin. Ask the user to upload wordpress/remit.zip from the Remit home under "
     "Plugins > Add Plugin."
 )
-_OTHER_SEO_PLUGIN: Final = "Remit does not support that with the site's SEO plugin. The user can set it in WordPress."
+_NO_SUCH_FIELD: Final = "The site has no SEO plugin with such a field that Remit can reach. Leave it out."
 _VARIABLE_ADVICE: Final = {
     YOAST: "Yoast SEO writes variables like %%title%%.",
     RANK_MATH: "Rank Math writes variables like %title%.",
-    NO_SEO_PLUGIN: "It has no SEO plugin, so send the text itself.",
+    AIOSEO: "All in One SEO writes variables like #post_title.",
+    SEOPRESS: "SEOPress writes variables like %%post_title%%.",
+    SEO_FRAMEWORK: "The SEO Framework has no variables, so send the text itself.",
+    SLIM_SEO: "Slim SEO writes variables like {{ post.title }}.",
+    NO_SEO_PLUGIN: "It has no SEO plugin that Remit knows, so send the text itself.",
 }
+_TAG: Final = re.compile(r"<(?![\s3])\S*")
+"""All in One SEO removes this from what it prints, however it is escaped."""
 
 
 async def settings_of(site: WordPress, post_id: str | None) -> SearchSettings:
@@ -64,15 +78,43 @@ async def check_search_fields(site: WordPress, params: PublishParams, *, in_plan
     values = planned_values(params)
     if missing := [name for name in values if name not in settings.stored and _must_be_stored(name, params, in_plan)]:
         problem = f"This site does not let Remit change {', '.join(missing)} of a {params.post_type}."
-        raise FieldRefused(missing[0], f"{problem} {_OTHER_SEO_PLUGIN if settings.through_plugin else _INSTALL}")
-    if params.edit and not proposed_seo(params.fields).keys() <= params.edit["stamps"].keys():
+        raise FieldRefused(missing[0], f"{problem} {advice_for_missing_field(settings)}")
+    if params.edit and not _needed_in_read(params, settings) <= params.edit["stamps"].keys():
         raise FieldRefused("base_version", "The post was read without its `seo` fields. Read it again.")
     restricted = [name for name in (CANONICAL, INDEX) if name in values]
     if restricted and isinstance(site, ShowsSearch) and not require_read_result(await site.search.may_set_indexing()):
         raise FieldRefused(restricted[0], f"Changing {restricted[0]} needs a WordPress account with the Editor role.")
     if not params.undoes:
         _check_variables(values, settings.seo_plugin)
+    _check_limits_of_plugin(values, params, settings)
+    await refuse_foreign_values(site, params, settings, values)
     return settings
+
+
+def advice_for_missing_field(settings: SearchSettings) -> str:
+    """Say what would let Remit write a field that the site does not expose."""
+    if not settings.through_plugin:
+        return _INSTALL
+    return UPDATE_PLUGIN if settings.plugin_is_outdated else _NO_SUCH_FIELD
+
+
+def _needed_in_read(params: PublishParams, settings: SearchSettings) -> set[str]:
+    """An undo restores what was read. A read has no social fields if none are set."""
+    return {name for name in proposed_seo(params.fields) if name != SOCIAL or settings.stored[SOCIAL]}
+
+
+def _check_limits_of_plugin(values: Mapping[str, Any], params: PublishParams, settings: SearchSettings) -> None:
+    if values.get(INDEX) is True and not settings.default_index and not settings.can_force_index:
+        problem = f"The SEO plugin gives every {params.post_type} noindex, and lets no single one override that."
+        raise FieldRefused(INDEX, f"{problem} The user can change it in the plugin's settings.")
+    if params.undoes and values.get(DESCRIPTION) == "" and settings.covered_description:
+        problem = f"The undo would erase {quote_excerpt(settings.covered_description)}, which the SEO plugin stores."
+        raise FieldRefused(DESCRIPTION, f"{problem} Propose an edit with that description instead.")
+    if settings.seo_plugin != AIOSEO or params.undoes:
+        return
+    for name in (TITLE, DESCRIPTION):
+        if name in settings.native and (tag := _TAG.search(values.get(name, ""))):
+            raise FieldRefused(name, f"All in One SEO would remove {quote_excerpt(tag[0])}. Write it without <.")
 
 
 def _must_be_stored(name: str, params: PublishParams, in_plan: bool) -> bool:
@@ -87,6 +129,6 @@ def _check_variables(values: Mapping[str, Any], seo_plugin: str) -> None:
         return
     for name in (TITLE, DESCRIPTION):
         for variable in VARIABLE.findall(values.get(name, "")):
-            owner = YOAST if variable.startswith("%%") else RANK_MATH
-            if owner != seo_plugin:
+            owners = (YOAST, SEOPRESS) if variable.startswith("%%") else (RANK_MATH,)
+            if seo_plugin not in owners:
                 raise FieldRefused(name, f"This site cannot fill in {variable}. {_VARIABLE_ADVICE[seo_plugin]}")
