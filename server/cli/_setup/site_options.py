@@ -93,9 +93,8 @@ def _site_changes(options: SiteOptions, account: WordPressAccount) -> Iterator[T
     _require_known("--require", options.require, list(RequirementsSection.model_fields))
     _require_known("--post-type", options.post_types, list(types))
     if forbidden := [name for name in options.post_types if name in account.site.forbidden_types]:
-        from adapters.wordpress._type_access import TYPE_ROLE_ADVICE
-
-        raise _usage(f'The account "{account.user}" may not edit the post type "{forbidden[0]}".', TYPE_ROLE_ADVICE)
+        fix = "Give it a role that may, such as Shop Manager for WooCommerce's products, and run this command again."
+        raise _usage(f'The account "{account.user}" may not edit the post type "{forbidden[0]}".', fix)
     given = {"image_hosts": options.image_hosts, "custom_fields": options.custom_fields}
     lists = {key: list(values) for key, values in given.items() if values}
     try:
