@@ -48,6 +48,7 @@ def test_setup_says_what_works_before_and_after_the_plugin_is_installed(desk, ac
         second = desk.remit("init", "--wordpress", f"{wordpress.url}/wp-admin/", *more).document
     assert "indexing" in second["search_fields"]
     assert "closed to search engines" in second["advice"][0]
+    assert any("does not let this account" in advice for advice in second["advice"]) == (seo == "rank-math")
     before["site"]["blog"] |= {
         "key_strategy": "plugin",
         "post_types": {"recipe": "recipes"},

@@ -81,7 +81,7 @@ namespace {
     imitation_print_head(function ($post) {
         $row = Post::getPost($post->ID);
         $names = ['#post_title' => '%title%', '#separator_sa' => '%sep%', '#site_title' => '%sitename%', '#post_excerpt' => '%excerpt%'];
-        $text = fn($template) => imitation_render(strtr(html_entity_decode($template ?? ''), $names), $post, '%');
+        $text = fn($template) => strip_tags(html_entity_decode(imitation_render(strtr($template ?? '', $names), $post, '%')));
         return imitation_head(
             $text($row->title ?: AIOSEO_TITLE),
             $text($row->description ?: '#post_excerpt'),
