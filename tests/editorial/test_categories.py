@@ -8,11 +8,19 @@ from tests.reads.conftest import newsroom
 from tests.support.sampling import sampled
 from tests.support.wordpress.editing import Site
 from tests.support.wordpress.hosting import hosted_with
-from tests.support.wordpress.plugins import head_of, set_meta, stored_meta, with_plugins
+from tests.support.wordpress.plugins import RELEASED, head_of, set_meta, with_plugins
 
 pytestmark = pytest.mark.services
 BY_CATEGORY = "/%category%/%postname%/"
 YOAST_KEY = "_yoast_wpseo_primary_category"
+PRIMARY_IN_PLUGIN = {
+    "yoast": f"get_post_meta($id, '{YOAST_KEY}', true)",
+    "rank-math": "get_post_meta($id, 'rank_math_primary_category', true)",
+    "aioseo": r"AIOSEO\Plugin\Common\Models\Post::getPost($id)->primary_term->category",
+    "seopress": "get_post_meta($id, '_seopress_robots_primary_cat', true)",
+    "seo-framework": "get_post_meta($id, '_primary_term_category', true)",
+}
+"""The PHP with which each SEO plugin finds a post's primary category."""
 
 
 @pytest.fixture
@@ -37,6 +45,12 @@ def is_served_at(wordpress, category, slug):
     url = f"{wordpress.url}/{category['slug']}/{slug}/"
     head = head_of(url)
     return (head.status, head.canonicals) == (200, [url])
+
+
+def primary_in_plugin(wordpress, seo, post):
+    code = f"$id = {post['id']}; exit(json_encode((int) {PRIMARY_IN_PLUGIN[seo]}));"
+    with hosted_with(wordpress, f"add_action('wp_loaded', function () {{ {code} }});"):
+        return wordpress.rest("GET", "/").body
 
 
 async def test_a_category_is_created_only_if_the_operator_allows_it(real_room, wordpress):
@@ -124,14 +138,14 @@ async def test_a_category_that_cannot_be_created_is_refused_before_the_approval(
         assert "Editor role" in await problem_of(own, **new_article(categories=[f"New {name}"]))
 
 
-@pytest.mark.parametrize("seo", sampled([""], full=["yoast", ""]))
+@pytest.mark.parametrize("seo", sampled([""], full=[*PRIMARY_IN_PLUGIN, "slim-seo", ""]))
 async def test_the_primary_category_decides_the_url_through_edits_and_an_undo(room, wordpress, seo):
     alps, winter = await two_categories(room)
     article = new_article(categories=[winter["name"], alps["name"]], primary_category=winter["name"].lower())
     with with_plugins(wordpress, seo, permalinks=BY_CATEGORY):
         shown, post = await published(room, **article)
         assert (shown["primary category"], is_served_at(wordpress, winter, post["slug"])) == (winter["name"], True)
-        assert stored_meta(wordpress, post["id"]).get(YOAST_KEY) == (str(winter["id"]) if seo else None)
+        assert seo not in PRIMARY_IN_PLUGIN or primary_in_plugin(wordpress, seo, post) == winter["id"]
         assert (await room.query(post=post["id"]))["untrusted"]["primary_category"] == winter["name"]
 
         proposed = await edit(room, post["id"], primary_category=alps["name"])
@@ -139,6 +153,7 @@ async def test_the_primary_category_decides_the_url_through_edits_and_an_undo(ro
         subject, done = await approve(room, proposed)
         assert (done["state"], subject["target"]["url"]) == ("SUCCESS", done["url"])
         assert is_served_at(wordpress, alps, post["slug"])
+        assert seo not in PRIMARY_IN_PLUGIN or primary_in_plugin(wordpress, seo, post) == alps["id"]
 
         subject, done = await approve(room, await room.propose(undo=done["command_id"]))
         assert (done["state"], subject["target"]["url"]) == ("SUCCESS", post["link"])
@@ -151,6 +166,7 @@ async def test_a_new_category_can_be_the_primary_one_and_a_later_version_keeps_i
     with with_plugins(wordpress, "yoast", permalinks=BY_CATEGORY):
         _, post = await published(room, **article, primary_category=name)
         assert is_served_at(wordpress, {"slug": name}, post["slug"])
+        assert primary_in_plugin(wordpress, "yoast", post) == max(post["categories"])
         _, again = await published(room, **article | {"version": 2, "content": "Boil them well."})
         assert again["link"] == post["link"]
 
@@ -164,7 +180,8 @@ async def test_a_primary_category_that_cannot_be_set_is_refused_by_name(room, wo
     def problem(primary=winter["name"]):
         return problem_of(room, **new_article(categories=[alps["name"], winter["name"]], primary_category=primary))
 
-    assert "Remit's WordPress plugin" in await problem()
+    with with_plugins(wordpress, remit=RELEASED):
+        assert "current version of Remit's WordPress plugin" in await problem()
     with with_plugins(wordpress, permalinks=BY_CATEGORY):
         assert "exactly one" in await problem("Summer")
         with hosted_with(wordpress, "add_filter('post_link_category', fn($category) => $category);"):
