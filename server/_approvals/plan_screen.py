@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from capabilities.details import GrantAction
+from execution.ports._site_parts import SEARCH_FIELD
 from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
 from execution.text.invisible_chars import escape_invisible
@@ -95,7 +97,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
         return f"Call {call.position} of {len(self.group.calls)}" + " (point of no return)" * is_pivot
 
     def call_blocks(self, call: CallView) -> Iterator[ArgumentBlock]:
-        """Yield everything about a call except its diff."""
+        """Yield everything about a call except its diff and its search result."""
         is_past_pivot = call.undo == "undoable" and call.position > (self.group.pivot or call.position)
         undo = "can be undone on request" if is_past_pivot else _UNDO.get(call.undo, "")
         if call.is_undone_on_request:
@@ -107,7 +109,10 @@ class PlanApprovalScreen(CustomApprovalScreen):
             ("undo", f"{undo}. {call.undo_note}" if call.undo_note else undo),
         ]
         yield ArgumentBlock(self.call_heading(call), rows)
-        for block in argument_blocks(call.arguments):
+        arguments = dict(call.arguments)
+        if call.intent == GrantAction.PUBLISH.action:
+            arguments.pop(SEARCH_FIELD, None)  # `post_edits` has it
+        for block in argument_blocks(arguments):
             yield replace(block, heading=f"{block.heading} of call {call.position}")
         for check, data in call.facts.items():
             yield ArgumentBlock(f"Read for call {call.position} by the check {check}", list(_exact_rows(data)))

@@ -84,6 +84,11 @@ async def test_a_bulk_edit_names_its_posts_and_shows_their_search_results(real_r
         page = await page_of(olivia, plan)
     title = "Change the meta description and text of “Plum jam” and “Tea & cake”"
     assert (title in text(page), title in text(await olivia.get("/"))) == (True, True)
+    page_html = re.sub(r"<h4>Share card</h4>.*?</section>", "", page.text, flags=re.DOTALL)
+    results = re.findall(r'<div class="result">\s*<span class="state good">After.*?</div>', page_html, re.DOTALL)
+    for post, result in zip(posts, results, strict=True):
+        assert (post["link"] in result, f"Recipe {post['id']}" in result) == (True, True)
+    assert (await terminal(room, plan)).count("Search result, after:") == 2
     assert f"<ins><bdi>Recipe {posts[0]['id']}</bdi></ins>" in page.text
     assert ("Changes to the content" in text(page), "“Boil 10” → “Boil 12”" in text(page)) == (True, True)
 

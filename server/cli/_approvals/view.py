@@ -162,12 +162,15 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
 
 
 def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
+    edits = shown.post_edits()
     for call in shown.group.calls:
         for block in shown.call_blocks(call):
             yield from _render_block(block)
         if call.diff:
             yield text_line(f"\nChanges by call {call.position}:", "bold")
             yield quote_untrusted(call.diff.split("\n"))
+        if (edit := edits.get(call.position)) and edit.search:
+            yield from _render_search(edit.search)
 
 
 def _with_read_title(shown: RequestScreen, rows: list[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.catalog import CallPreview, GroupSupport
@@ -16,7 +16,7 @@ from execution.ports import Ports
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import changed_fields
 from execution.ports._site_extras import ReadsAhead
-from execution.ports._site_parts import MEDIA, TEXT_FIELD, UNSAVABLE, part_kind
+from execution.ports._site_parts import MEDIA, SEARCH_FIELD, TEXT_FIELD, UNSAVABLE, part_kind
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
@@ -24,7 +24,7 @@ from execution.sagas.publishing._edits.categories import preview_categories
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
 from execution.sagas.publishing._gates.fields import FIELD_REFUSED, custom_field_findings
-from execution.sagas.publishing._gates.search_preview import risks_of_edit
+from execution.sagas.publishing._gates.search_preview import search_of_edit
 from execution.sagas.publishing._planning.edit_summary import changed_values, unchanged_values
 from execution.sagas.publishing._planning.edit_text import edited_text
 from execution.sagas.publishing._site.consequences import consequences_of_write
@@ -90,15 +90,17 @@ async def _preview(
     if content is None:
         finding = CheckFinding(code=NOT_REPRODUCIBLE, where="content", detail=NOT_REPRODUCIBLE_MESSAGE)
         return CallPreview(findings=(finding,))
+    search: Mapping[str, Any] = {}
     if is_part_edit(frozen):
         findings, notes = await part_findings(ports, params, base.content, content), list[str]()
         if isinstance(findings, CannotTell):
             return findings
     else:
-        checked = await _post_notes(ports, frozen, now_ms)
+        checked = await _post_consequences(ports, frozen, now_ms)
         if isinstance(checked, CannotTell):
             return checked
-        notes = checked or []
+        notes = checked.notes if checked else []
+        search = checked.search if checked else {}
         findings = (changed_finding(params),) if checked is None else await _post_findings(ports, frozen, content)
         if isinstance(findings, CannotTell):
             return findings
@@ -112,6 +114,8 @@ async def _preview(
     fields: dict[str, Any] = {"URL": base.url, **changed_values(params, base)}
     fields |= await alt_text_fields(ports, params, now_ms)
     fields |= _ratings_and_prices(content)
+    if search:
+        fields[SEARCH_FIELD] = search
     if params.makes_public:
         for name, value in unchanged_values(params, base).items():
             fields[f"{name.replace('_', ' ')}, unchanged"] = ", ".join(value) if isinstance(value, list) else value
@@ -131,7 +135,13 @@ def _ratings_and_prices(content: str) -> dict[str, str]:
     return {"ratings and prices in the structured data (not checked)": figures} if figures else {}
 
 
-async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> list[str] | CannotTell | None:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Consequences:
+    notes: list[str]
+    search: Mapping[str, Any]
+
+
+async def _post_consequences(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> _Consequences | CannotTell | None:
     """Return the consequences of the edit, or None if the post is no longer as it was read."""
     params = PublishParams.of(frozen)
     site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
@@ -147,9 +157,10 @@ async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> l
     if isinstance(more, CannotTell):
         return more
     dated = {**post, "date_gmt": proposed.get("date") or writes.get("date_gmt") or post["date_gmt"]}
-    risks = await risks_of_edit(site, params, post["url"])
+    planned = await search_of_edit(site, params, post["url"])
     visibility = visibility_notes(dated, params.status, is_new=False, now_ms=now_ms)
-    return [*(line for lines in visibility.values() for line in lines), *more, *risks]
+    notes = [*(line for lines in visibility.values() for line in lines), *more, *planned.risks]
+    return _Consequences(notes=notes, search=planned.search)
 
 
 async def _post_findings(

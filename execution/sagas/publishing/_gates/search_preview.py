@@ -63,6 +63,7 @@ _UNREAD_DRAFT: Final = (
     "Remit cannot read what the theme or a plugin sets for a post that is not public, such as another title or "
     "noindex. It checks the page after publishing."
 )
+_URL_UNKNOWN: Final = "(the address may change)"
 _CLOSED_SITE: Final = (
     "The whole site asks search engines not to index it. An administrator can change that in Settings > Reading."
 )
@@ -152,6 +153,16 @@ class _SearchChange:
         if card := self.share_card():
             yield from card.risks()
 
+    def shown(self, closed: str, url_before: str, url_after: str) -> dict[str, Any]:
+        """Return the results and share cards that the approver sees."""
+        after = replace(self.after(), index=False) if closed == _CLOSED_SITE else self.after()
+        search: dict[str, Any] = {"after": asdict(after) | {"url": url_after}}
+        if self.before is not None:
+            search["before"] = asdict(self.before) | {"url": url_before}
+        card = self.share_card()
+        more = {"card": card and card.cards(), "caveat": self.caveat()}
+        return search | {name: value for name, value in more.items() if value}
+
     def caveat(self) -> str:
         """Say that the result may be incomplete, where that is too common to be a risk."""
         return _UNREAD_DRAFT if self._is_unread() and self.settings.seo_plugin != OTHER_SEO_PLUGIN else ""
@@ -236,16 +247,13 @@ async def with_search_preview(ports: Ports, context: StepContext, subject: Mappi
     title = title_text(article.title) if article.writes("title") else None
     change = await _read_change(site, params, written_values(article), title, subject["baseline"]["post_id"], image)
     closed = await _closed_site_risk(site, params, change.settings)
-    after = replace(change.after(), index=False) if closed == _CLOSED_SITE else change.after()
-    search: dict[str, Any] = {"after": asdict(after) | {"url": url}}
+    url_before = ""
     if change.before is not None:
         post = require_read_result(await site.field_values(post_id=subject["target"]["post_id"]))
-        search["before"] = asdict(change.before) | {"url": live_url(post["url"], params.url)}
-    card = change.share_card()
-    more = {"card": card and card.cards(), "caveat": change.caveat()}
+        url_before = live_url(post["url"], params.url)
     may_hide = [_MAY_HIDE] if MAY_HIDE_DESCRIPTION in gate_data(context) else []
     added = {
-        "search": search | {name: value for name, value in more.items() if value},
+        "search": change.shown(closed, url_before, url),
         "search_risks": [*change.risks(url, closed), *may_hide],
         "settings": subject.get("settings", {}) | change.rows(),
     }
@@ -288,16 +296,30 @@ async def _moves(site: WordPress, params: PublishParams, written: set[str], url:
     return post["status"] == "publish" and not same_url(live_url(post["url"], params.url), url)
 
 
-async def risks_of_edit(site: WordPress, params: PublishParams, url: str) -> list[str]:
-    """Return the risks of an edit in a plan, which has no draft yet. Raises Unprepared."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlannedSearch:
+    """`search` has the form of a subject's `search`. It is empty if the edit does not shape the search result."""
+
+    risks: list[str]
+    search: Mapping[str, Any]
+
+
+async def search_of_edit(site: WordPress, params: PublishParams, url: str) -> PlannedSearch:
+    """Return the search result and risks of an edit in a plan, which has no draft yet. Raises Unprepared."""
     written = planned_values(params)
     image = _planned_image(params)
     if _SHAPE_THE_RESULT.isdisjoint((*params.named, *written)):
-        return [] if image is None else list((await _card_of_image(site, params, image, in_plan=True)).risks())
+        risks = [] if image is None else list((await _card_of_image(site, params, image, in_plan=True)).risks())
+        return PlannedSearch(risks=risks, search={})
     title = params.title if "title" in params.named else None
     change = await _read_change(site, params, written, title, None, image)
     may_hide = [_MAY_HIDE] if await may_hide_description(site, params, change.settings) else []
-    return [*change.risks(url, await _closed_site_risk(site, params, change.settings)), *may_hide]
+    closed = await _closed_site_risk(site, params, change.settings)
+    url_before = live_url(url, params.url)
+    may_move = not {"slug", "status", "date", *_MAY_BE_IN_THE_URL}.isdisjoint((*params.named, *(params.fields or ())))
+    url_after = _URL_UNKNOWN if may_move else url_before
+    search = change.shown(closed, url_before, url_after) if isinstance(site, ShowsSearch) else {}
+    return PlannedSearch(risks=[*change.risks(url, closed), *may_hide], search=search)
 
 
 def _planned_image(params: PublishParams) -> int | None:
