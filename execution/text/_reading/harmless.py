@@ -17,10 +17,10 @@ from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 _COMMENTS: Final = frozenset({"<!--more-->", "<!--nextpage-->"})
 _PLAIN_COMMENT: Final = re.compile(r"<!--[\w .:/-]*-->")
-_PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?:="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
+_PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?>="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
 """WordPress finds tags, shortcodes and URLs with regular expressions, and would read any other tag unlike a browser."""
 _DATA_SCRIPT: Final = re.compile(rf"{re.escape(START_TAG)}([^<]*+)</script>")
-_JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
+_JSON_STRING: Final = re.compile(r'"(?>[^"\\]|\\.)*+"')
 _SHORTCODE: Final = re.compile(r"\[(?!\d{1,3}\])")
 """A plugin can register any name. A number in brackets is a citation, unless the site's rendering shows otherwise."""
 _URL: Final = re.compile(r"https?://", re.IGNORECASE)
