@@ -145,7 +145,7 @@ async def _create_branch(ctx: Call) -> Prepared:
 
 async def _find_branch(ctx: Call) -> Result | None:
     """Once the pull request is open, people push to its branch and delete it. That is no drift."""
-    if "pull_request" in ctx.results and "undo_branch" not in ctx.results:
+    if ctx.results.keys() >= {"branch", "pull_request"} and "undo_branch" not in ctx.results:
         return ctx.results["branch"]
     head = await ctx.client.branch_head(ctx.args.branch)
     if head is None:

@@ -11,7 +11,7 @@ from pydantic import Field
 from server.configuration.loader import Config
 from server.intents.declared import history
 from server.intents.declared.schema import DeclarationTable, ReadTable
-from server.intents.loading import SHIPPED
+from server.intents.loading import CONNECTOR_KEY, SHIPPED, _installed_intent_names
 
 FOLDER: Final = Path(__file__).with_name("systems")
 _SUFFIX: Final = ".setup.toml"
@@ -101,7 +101,8 @@ def is_shipped_section(config: Config, name: str) -> bool:
     if section is None:
         return False
     if section.file is None:
-        return name in SHIPPED and "connector" not in (section.model_extra or {})
+        is_own = name in _installed_intent_names() or CONNECTOR_KEY in (section.model_extra or {})
+        return name in SHIPPED and not is_own
     try:
         return config.path(section.file).read_text("utf-8").startswith(_STAMP)
     except (OSError, UnicodeError):

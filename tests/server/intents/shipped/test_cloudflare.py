@@ -124,6 +124,22 @@ async def test_a_colleagues_edit_stops_a_change_and_an_undo(home, zone):
     assert len(zone.records) == 2
 
 
+async def test_a_later_change_through_remit_is_no_drift(home, zone):
+    first, second = (WWW | {"content": f"192.0.2.{number}"} for number in (1, 2))
+    async with serving(home) as agent:
+        await agent.run("cloudflare_create_dns_record", first)
+        await agent.run("cloudflare_create_dns_record", CAA | {"type": "TXT", "content": '"a"'})
+        await agent.run("cloudflare_delete_dns_record", first)
+        change = CAA | {"type": "TXT", "record_id": next(iter(zone.records)), "comment": "Without the key"}
+        await agent.run("cloudflare_update_dns_record", change)
+        audit = await home.asks("audit")
+        assert audit.code == 0, audit.stdout
+
+        created = [await agent.run("cloudflare_create_dns_record", each) for each in (first, second)]
+        assert (await undo(agent, created[0])).get("state") == "SUCCESS"
+    assert [each["content"] for each in zone.records.values()] == ['"a"', "192.0.2.2"]
+
+
 async def test_an_agent_cannot_leave_the_zone(home, zone):
     www = zone.add(**WWW, content="192.0.2.1")
     calls = [

@@ -2,11 +2,15 @@
 
 import json
 import sqlite3
+import subprocess
+import sys
 import tomllib
+import zipfile
 
 import pytest
 
 from server.intents._shipped import setups
+from tests.repo.tree import ROOT
 from tests.server.wrapping.profiled import answer_prompts
 from tests.support.intents.shipped import enable, enable_cloudflare, try_to_enable
 from tests.testbeds.vendors.cloudflare import TOKEN, ZONE_ID
@@ -139,3 +143,12 @@ def test_a_database_that_has_a_shipped_name_stays_a_database(desk, smtp, tmp_pat
     assert desk.remit("wrap", "mail", "--yes").document["connector"] == "database"
     assert try_to_enable(desk, "mail", {"recipients": "ann@example.com"}).error == "exists"
     assert desk.remit("intent", "check").document["valid"]
+
+
+def test_the_wheel_has_every_shipped_file(tmp_path):
+    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path]
+    subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
+    shipped = [*setups.FOLDER.glob("*.toml"), *setups.FOLDER.parent.glob("*.py")]
+    with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        assert {file.relative_to(ROOT).as_posix() for file in shipped} <= set(wheel.namelist())
+    assert {"cloudflare", "github", "indexnow", "mail", "webhook"} <= set(setups.shipped_names())
