@@ -9,14 +9,13 @@ The context is W3C Trace Context (`traceparent` and `tracestate`). Malformed val
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final
 
 from opentelemetry.context import Context
 from opentelemetry.trace import (
     Link,
-    NonRecordingSpan,
     Span,
     SpanContext,
     SpanKind,
@@ -52,23 +51,6 @@ def trace_context_to_store(meta: Mapping[str, Any]) -> str | None:
 def trace_id(kept: str | None) -> str | None:
     """Return the 32-digit trace ID of a stored context."""
     return None if kept is None else kept[3:35]
-
-
-def _traceparent_for(root: Command, row: Command, systems: Collection[str]) -> str | None:
-    """Return what to pass on during work on this row, if the operator has named its intent or its system.
-
-    `tracestate` stays behind, because it is text from the agent that no approver has seen.
-    """
-    if root.trace_id is None or not (root.object_kind in systems or row.target_system in systems):
-        return None
-    return root.trace_id.partition(" ")[0]
-
-
-def _within_trace(traceparent: str | None) -> AbstractContextManager[object]:
-    """Make that trace the current one, for a library that sends the current span's context by itself."""
-    if traceparent is None:
-        return nullcontext()
-    return use_span(NonRecordingSpan(_span_links(traceparent)[0].context))
 
 
 def work_span(what: str, root: Command, row: Command) -> AbstractContextManager[None]:

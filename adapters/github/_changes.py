@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
-from adapters.github._repository import APP_PREFIX, _classify_delete_response, _web_url
+from adapters.github._repository import APP_PREFIX, classify_delete_response, web_url
 from adapters.github._system import GitHubSystem
 from adapters.github.git_objects import TreeEntry, parent_folders
 from adapters.github.pull_requests import PullRequests
@@ -22,9 +22,6 @@ from adapters.github.rest import (
     GitHubReader,
     NotFound,
     PullRequestRow,
-    _refusal_message,
-    _replica_lag_result,
-    _require_object,
     classify_failed_write,
     classify_refusal,
     json_body,
@@ -34,6 +31,7 @@ from adapters.github.rest import (
 )
 from adapters.transport.network import NetworkSettings
 from adapters.transport.responses import JsonObject, Reply, UnreadableResponse, parse_object, text_field
+from execution.api._excerpts import excerpt
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Lost, Receipt, Refused, WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
@@ -145,7 +143,7 @@ class RepositoryChanges(GitHubReader):
             rows = found.get("files")
             if not isinstance(rows, list):
                 raise UnreadableResponse
-            files = tuple(_changed_file(_require_object(row)) for row in rows)
+            files = tuple(map(_changed_file, rows))
             return Comparison(merge_base=text_field(found, "merge_base_commit", "sha"), files=files)
 
     async def store_tree(self, parent: str, files: Sequence[Mapping[str, Any]]) -> Prepared:
@@ -166,12 +164,12 @@ class RepositoryChanges(GitHubReader):
         return self._system.write("POST", f"{self.path}/git/refs", json_body(fields), judge=judge)
 
     def branch_receipt(self, branch: str, commit: str) -> Receipt:
-        page = f"{_web_url(self._system.url)}/{self.full_name}/tree/{quote(branch)}"
+        page = f"{web_url(self._system.url)}/{self.full_name}/tree/{quote(branch)}"
         return Receipt(resource_id=branch, version=commit, reference=page)
 
     def delete_branch(self, branch: str) -> Prepared:
         path = f"{self.path}/git/refs/heads/{quote(branch)}"
-        return self._system.write("DELETE", path, b"", judge=lambda reply: _classify_delete_response(reply, branch))
+        return self._system.write("DELETE", path, b"", judge=lambda reply: classify_delete_response(reply, branch))
 
     def merge(self, number: int, head: str, method: str) -> Prepared:
         """GitHub refuses the merge if the pull request has another head."""
@@ -189,9 +187,14 @@ def known(found: T | CannotTell) -> T:
 
 def _existing(found: Any) -> JsonObject:
     """Return an object that GitHub has just referred to."""
-    if not isinstance(found, dict):
-        raise unprepared_error(_replica_lag_result(found))
-    return found
+    if isinstance(found, dict):
+        return found
+    code = "not_yet_visible" if isinstance(known(found), NotFound) else "unreadable_answer"
+    raise unprepared_error(CannotTell(code=code))
+
+
+def _message_of(reply: Reply) -> str:
+    return excerpt(text_field(parse_object(reply.body), "message"), ())
 
 
 @contextmanager
@@ -202,7 +205,9 @@ def _reading() -> Iterator[None]:
         raise unprepared_error(CannotTell(code="unreadable_answer")) from None
 
 
-def _changed_file(row: JsonObject) -> ChangedFile:
+def _changed_file(row: object) -> ChangedFile:
+    if not isinstance(row, dict):
+        raise UnreadableResponse
     path = text_field(row, "filename")
     is_renamed = row.get("status") == "renamed"
     return ChangedFile(path=path, former_path=text_field(row, "previous_filename") if is_renamed else path)
@@ -230,7 +235,7 @@ def _classify_created_branch(receipt: Receipt, reply: Reply) -> WriteOutcome:
 def _classify_invalid_request(reply: Reply) -> WriteOutcome:
     """An agent chose these names and paths, so GitHub's validation is a refusal that the agent can correct."""
     if reply.status == 422 and parse_error_body(reply) and classify_refusal(reply) is None:
-        return Refused(failure=FailureClass.BUSINESS, code="rejected", message=_refusal_message(reply))
+        return Refused(failure=FailureClass.BUSINESS, code="rejected", message=_message_of(reply))
     return classify_failed_write(reply)
 
 
@@ -240,5 +245,5 @@ def _classify_merge(receipt: Receipt, reply: Reply) -> WriteOutcome:
             raise UnreadableResponse
         return Landed(receipt=receipt)
     if reply.status in _NOT_MERGED and parse_error_body(reply):
-        return Refused(failure=FailureClass.BUSINESS, code="not_mergeable", message=_refusal_message(reply))
+        return Refused(failure=FailureClass.BUSINESS, code="not_mergeable", message=_message_of(reply))
     return classify_failed_write(reply)

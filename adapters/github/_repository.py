@@ -130,7 +130,7 @@ class GitHubRepository:
         self._read = GitHubReader(self._system, archive.owner, archive.repo, archive.base_branch, app=self._app)
         self._pulls = PullRequests(self._system, self._read, archive.base_branch)
         self._marks = MarkedObjectLister(self._read)
-        self._page = f"{_web_url(self._system.url)}/{self._read.full_name}/tree"
+        self._page = f"{web_url(self._system.url)}/{self._read.full_name}/tree"
 
     @property
     def bounds(self) -> Bounds:
@@ -186,7 +186,7 @@ class GitHubRepository:
 
     def delete_branch(self, *, branch: str) -> Prepared:
         path = f"{self._read.path}/git/refs/heads/{quote(branch)}"
-        return self._system.write("DELETE", path, b"", judge=lambda reply: _classify_delete_response(reply, branch))
+        return self._system.write("DELETE", path, b"", judge=lambda reply: classify_delete_response(reply, branch))
 
     async def observe_deleted(self, *, branch: str, commit: str) -> LookupResult:
         head = await self._read.head(branch)
@@ -292,7 +292,7 @@ class GitHubRepository:
         return Foreign(code="pushed_to" if ours else "branch_taken", receipt=receipt)
 
 
-def _web_url(url: str) -> str:
+def web_url(url: str) -> str:
     """Return the web URL that corresponds to an API URL."""
     return "https://github.com" if url == CLOUD else url.removesuffix("/api/v3")
 
@@ -305,7 +305,7 @@ def _stored_sha(reply: Reply, names: tuple[str, ...]) -> str | WriteOutcome:
     return name if name in names else Refused(failure=FailureClass.PERMANENT, code="stored_differently")
 
 
-def _classify_delete_response(reply: Reply, branch: str) -> WriteOutcome:
+def classify_delete_response(reply: Reply, branch: str) -> WriteOutcome:
     problem = parse_error_body(reply)
     missing = problem is not None and problem.mentions(
         "not found" if reply.status == 404 else "reference does not exist"

@@ -60,11 +60,11 @@ from adapters.upstream.calls import (
 from adapters.upstream.calls import READ_S as READ_S
 from adapters.upstream.mcp_http import CAUSE, FOLLOWED, NO_RESPONSE, mcp_http_client
 from adapters.upstream.responses import CallResponse, parse_json
+from execution._trace_forwarding import within_trace
 from execution.api.redaction import mask_secrets
 from execution.core.events import canonical
 from execution.core.outcomes import STILL_WORKING, FailureClass, Lost, Refused, Unprepared, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
-from execution.tracing import _within_trace
 
 START_S: Final = 120.0
 """Launchers such as npx download the server first."""
@@ -516,7 +516,7 @@ class ToolCall:
         params = CallToolRequestParams(name=self.tool, arguments=self.arguments, _meta=trace or None)
         request = CallToolRequest(params=params)
         try:
-            with own.used_for(exchange), _within_trace(trace.get("traceparent")):
+            with own.used_for(exchange), within_trace(trace):
                 result = await self.session.send_request(request, CallToolResult, progress_callback=note_progress)
         except MCPError as error:
             if _has_session_ended(error, exchange.reply):

@@ -20,6 +20,7 @@ from functools import partial
 from typing import Final, assert_never
 
 from _remit.trace_context import passing_on
+from execution._trace_forwarding import traceparent_for
 from execution.core._decisions.apply import is_aborting, landed_receipt, void_approvals
 from execution.core._decisions.progress import advance, is_resolved_by_late_result
 from execution.core._decisions.recheck import recheck_times
@@ -78,7 +79,7 @@ from execution.store._commands.registry import load_saga_if
 from execution.store._commands.units import FREEZING, HOLDING
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, LocksHeld, Stale
-from execution.tracing import _traceparent_for, work_span
+from execution.tracing import work_span
 
 _ROLLBACK_MS: Final = 3_600_000
 """How long a proposal that expired while Remit was stopped may take to roll back before it counts as stuck."""
@@ -109,7 +110,7 @@ async def run_saga(
                     await release_lease(env, root_id, clean=True)
                     return None
                 command = _action_command(leased, next_action)
-                traceparent = _traceparent_for(leased.saga.root, command, env.settings.traced_systems)
+                traceparent = traceparent_for(leased.saga.root, command, env.settings.traced_systems)
                 with work_span(_action_name(next_action), leased.saga.root, command), passing_on(traceparent):
                     next_action = await _dispatch_or_requeue(leased, next_action)
     except LeaseLost:

@@ -143,7 +143,7 @@ def build_adapters(at: Installation) -> ExternalSystems:
         repository=repository,
         publications=publications,
         monitoring=monitoring,
-        mail=with_secret_rotation(partial(_mail_adapter, config, at.clock, settings.mail), config.mail_password)
+        mail=with_secret_rotation(partial(mail_adapter, config, at.clock, settings.mail), config.mail_password)
         if settings.mail
         else None,
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
@@ -167,7 +167,7 @@ def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
     recipients = {name: found.recipients for name, found in lists.items() if found.recipients}
     ports = Ports(
         artifacts=cast(Artifacts, None),  # an alert has no stored content
-        mail=_mail_adapter(config, clock, settings.mail) if settings.mail and recipients else None,
+        mail=mail_adapter(config, clock, settings.mail) if settings.mail and recipients else None,
         recipients=recipients,
         webhooks=webhooks,
     )
@@ -391,7 +391,8 @@ def _webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint
         raise ConfigError(f"{config.home / CONFIG_NAME}, [notify.{name}]", str(error), "Correct the value.") from None
 
 
-def _mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail:
+def mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail:
+    """Return the relay of `[mail]`, with its present password. Raises ConfigError."""
     from adapters.mail import SmtpMail, SmtpSecurity
 
     where = f"{config.home / CONFIG_NAME}, [mail]"

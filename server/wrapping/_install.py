@@ -88,11 +88,11 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         keys = {"file": wrapped_server_file(config, name), **source.settings}
         for key, value in source.secrets.items():
             keys[f"{key}_file"] = _save_secret_with_undo(undo, home, name, key, value)
-        _write_with_undo(undo, config.path(keys["file"]), text)
+        write_with_undo(undo, config.path(keys["file"]), text)
         variables = source.system.get("env", ())
         now_plain = [f"{secret_key(each)}_file" for each in variables if secret_key(each) not in source.secrets]
         removed = [*now_plain, *(f"{key}_file" for key in replaced)]
-        _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, removed))
+        write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, removed))
         if source.directory:
             create_directory(source.directory)
         build_catalog(load_config(home))
@@ -126,7 +126,7 @@ def _save_secret_with_undo(undo: ExitStack, home: Path, name: str, key: str, val
     """Return the file that `KEY_file` must name."""
     text = f"{value}\n"
     file = choose_secret_file(home, ("intent", name, f"{key}_file"), f"secrets/{name}.{key}", text.encode())
-    _write_with_undo(undo, home / file, text)
+    write_with_undo(undo, home / file, text)
     return file
 
 
@@ -158,7 +158,7 @@ def install_connector(
         for key, value in secret_values.items():
             if value is not None:
                 kept[f"{key}_file"] = _save_secret_with_undo(undo, home, name, key, value)
-        _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, kept, removed))
+        write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, kept, removed))
         build_catalog(load_config(home))
         undo.pop_all()
         _delete_dropped_secrets(config, name, dropped_secrets)
@@ -196,7 +196,7 @@ def intent_section(file: Path, settings: Sequence[str]) -> str:
     return tomlkit.dumps({"intent": {intent.name: {"file": str(file), **values}}})
 
 
-def _write_with_undo(undo: ExitStack, path: Path, text: str) -> None:
+def write_with_undo(undo: ExitStack, path: Path, text: str) -> None:
     path, mode = path.resolve(), PRIVATE_MODE
     if path.exists():
         before, mode = path.read_bytes(), stat.S_IMODE(path.stat().st_mode)

@@ -32,7 +32,7 @@ from server.intents.declared.systems import SystemConnection
 from server.intents.loading import load_intent, load_server
 from server.intents.places import places_of
 from server.intents.registry import build_catalog
-from server.wrapping._install import _write_with_undo, wrapped_server_file
+from server.wrapping._install import wrapped_server_file, write_with_undo
 
 SaveSecret = Callable[[Setting, str], str]
 """Takes a secret's setting and its value, and returns the file that the setting must name."""
@@ -59,9 +59,9 @@ def enable(home: Path, setup: Setup, answers: Answers) -> list[str]:
             text = own
         _test_in_temporary_folder(config, setup, answers, text)
         if text is not None:
-            _write_with_undo(undo, config.path(file), text)
+            write_with_undo(undo, config.path(file), text)
         settings = _settings_text(home, setup, answers, file, partial(_save_in_home, undo, home))
-        _write_with_undo(undo, home / CONFIG_NAME, settings)
+        write_with_undo(undo, home / CONFIG_NAME, settings)
         build_catalog(load_config(home))
         undo.pop_all()
     return notes
@@ -71,7 +71,7 @@ def _save_in_home(undo: ExitStack, home: Path, setting: Setting, value: str) -> 
     *_, section, key = setting
     text = f"{value}\n"
     file = choose_secret_file(home, setting, f"secrets/{section}.{key.removesuffix('_file')}", text.encode())
-    _write_with_undo(undo, home / file, text)
+    write_with_undo(undo, home / file, text)
     return file
 
 
@@ -88,8 +88,8 @@ def _settings_text(home: Path, setup: Setup, answers: Answers, file: str, save_s
         tables["intent", setup.name]["file"] = file
     for table, settings in answers.settings.items():
         tables.setdefault(table, {}).update(settings)
-    for table, secrets in answers.secrets.items():
-        for key, value in secrets.items():
+    for table, values in answers.secrets.items():
+        for key, value in values.items():
             tables.setdefault(table, {})[f"{key}_file"] = save_secret((*table, f"{key}_file"), value)
     text = files.read_text(home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
     for table, keys in tables.items():

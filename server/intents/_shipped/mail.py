@@ -80,9 +80,9 @@ def _section(config: Config) -> MailSection:
 
 def _relay(config: Config) -> SmtpMail:
     """It keeps no connection. Building it for each message picks up a rotated password."""
-    from server.intents.ports import _mail_adapter  # only workers get here
+    from server.intents.ports import mail_adapter  # only workers get here
 
-    return _mail_adapter(config, SystemClock(), _section(config))
+    return mail_adapter(config, SystemClock(), _section(config))
 
 
 async def probe(config: Config, settings: Settings) -> tuple[Symptom, ...]:

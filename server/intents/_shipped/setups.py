@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tomllib
+from importlib.metadata import entry_points
 from pathlib import Path
 from typing import Final, Literal
 
@@ -11,7 +12,7 @@ from pydantic import Field
 from server.configuration.loader import Config
 from server.intents.declared import history
 from server.intents.declared.schema import DeclarationTable, ReadTable
-from server.intents.loading import CONNECTOR_KEY, SHIPPED, _installed_intent_names
+from server.intents.loading import CONNECTOR_KEY, GROUP, SHIPPED
 
 FOLDER: Final = Path(__file__).with_name("systems")
 _SUFFIX: Final = ".setup.toml"
@@ -101,7 +102,7 @@ def is_shipped_section(config: Config, name: str) -> bool:
     if section is None:
         return False
     if section.file is None:
-        is_own = name in _installed_intent_names() or CONNECTOR_KEY in (section.model_extra or {})
+        is_own = name in entry_points(group=GROUP).names or CONNECTOR_KEY in (section.model_extra or {})
         return name in SHIPPED and not is_own
     try:
         return config.path(section.file).read_text("utf-8").startswith(_STAMP)

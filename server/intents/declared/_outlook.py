@@ -15,7 +15,7 @@ from execution.core.events import canonical
 from server.intents.declared._inverse import DeclaredInverse
 from server.intents.declared._partial_lists import PageReading
 from server.intents.declared._renames import MAY_RENAME, may_rename
-from server.intents.declared.models import arguments_scope
+from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import Declaration
 
@@ -53,7 +53,8 @@ def outlook_fields(
     secrets = secrets_of(ctx.settings)
     inverse = DeclaredInverse(declaration)
     plan = inverse.plan(ctx.args, {name: for_journal(each, secrets) for name, each in before.items()})
-    if not plan.refusal and may_rename(declaration, arguments_scope(ctx.args), before):
+    scope = {**arguments_scope(ctx.args), **settings_scope(declaration, ctx.settings)}
+    if not plan.refusal and may_rename(declaration, scope, before):
         return outlook_field(UndoOutlook(kind="final", note=MAY_RENAME))
     if is_stale and inverse.tables and not plan.refusal:
         return outlook_field(UndoOutlook(kind="undoable", note=plan.note))
