@@ -3,6 +3,7 @@
 pip install httpx
 python bot.py publish articles.json
 python bot.py refresh plum-jam "Plum jam with less sugar" "Ripe plums need only 400 g of sugar."
+python bot.py recover    # refreshes the page that has lost the most clicks in Search Console
 """
 
 import json
@@ -10,6 +11,7 @@ import struct
 import sys
 import time
 import zlib
+from datetime import UTC, datetime, timedelta
 from os import environ
 from pathlib import Path
 from urllib.parse import urljoin
@@ -96,6 +98,40 @@ def refresh(slug: str, title: str, paragraph: str) -> None:
     propose(f"{slug}-refresh-{time.strftime('%Y-%m-%d')}", **found["edit"]["arguments"], **changes)
 
 
+def clicks_by(dimension: str, days_ago: int, **more: object) -> dict[str, float]:
+    """Return the clicks in the four weeks that ended on that day, with the most first."""
+    end = datetime.now(UTC).date() - timedelta(days_ago)
+    period = {"start_date": str(end - timedelta(27)), "end_date": str(end)}
+    result = call(
+        "query_google_search_performance", arguments={**period, "dimensions": [dimension], "row_limit": 250, **more}
+    )
+    if "untrusted" not in result or result["untrusted"].get("is_error"):
+        sys.exit(f"Cannot read Search Console: {result}")
+    return {row["keys"][0]: row["clicks"] for row in result["untrusted"]["body"].get("rows", [])}
+
+
+def rewrite(post: dict, queries: list[str]) -> dict:
+    """Return the changes to the post. Call your model here."""
+    return {"title": queries[0].capitalize()}
+
+
+def recover() -> None:
+    before, now = clicks_by("page", 31), clicks_by("page", 3)  # Google lacks the last two or three days
+    losses = {url: before[url] - clicks for url, clicks in now.items() if clicks < 0.8 * before.get(url, 0)}
+    if not losses:
+        print("No page has lost a fifth of its clicks.")
+        return
+    url = max(losses, key=losses.__getitem__)
+    queries = list(clicks_by("query", 3, filters=[{"dimension": "page", "expression": url}]))
+    found = call("query_command_status", site=SITE, post=url)
+    if "edit" not in found or not queries:
+        sys.exit(f"Cannot refresh {url}: {found.get('fix', 'it has no queries, or is not a post.')}")
+    reason = f'{url} fell from {before[url]:.0f} to {now[url]:.0f} clicks. Its top query is "{queries[0]}".'
+    print(reason)
+    request_id = f"{url.rstrip('/').rpartition('/')[2][:60]}-recover-{time.strftime('%Y-%m')}"
+    propose(request_id, reason=reason, **found["edit"]["arguments"], **rewrite(found, queries))
+
+
 def main() -> None:
     match sys.argv[1:]:
         case ["publish", path]:
@@ -105,6 +141,9 @@ def main() -> None:
         case ["refresh", slug, title, paragraph]:
             sign_in()
             refresh(slug, title, paragraph)
+        case ["recover"]:
+            sign_in()
+            recover()
         case _:
             sys.exit(__doc__)
 

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, fields
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+from pydantic import BaseModel
 
 from execution.admission._added_steps import render_arguments, step_proposal, step_proposer
 from execution.admission._planner import Planner, business_key
@@ -26,6 +31,7 @@ if TYPE_CHECKING:
 
 _DESCRIPTIONS: Final = {"html": "(the article's HTML)", "picture": "(the article's featured image)"}
 """What the page shows in place of the values that it has elsewhere."""
+_DESTINATION: Final = re.compile(r"(label|channel|chat|room|account|repository|zone_name)(_id)?")
 
 
 async def preview_added_steps(
@@ -90,7 +96,22 @@ async def _show_step(env: WorkerContext, root: Command, step: AddedStep, article
         definition=intent.definition.version,
         policy_hash=intent.policy(place),
         needs_own_approval=intent.least(place).risk == "high",
+        destination=_destination_of(intent.places[step.place].settings if step.place in intent.places else None),
     )
+
+
+def _destination_of(settings: Any) -> dict[str, str]:
+    """Return the host of `url` and the settings with a destination's name. A `Secret` is no text, so it stays out."""
+    values = dict(settings) if isinstance(settings, BaseModel) else {}
+    named = {
+        name: str(value)
+        for name, value in values.items()
+        if _DESTINATION.fullmatch(name) and value and isinstance(value, str | int)
+    }
+    with suppress(ValueError):  # a Python intent's `url` can be any text
+        if isinstance(values.get("url"), str) and (host := urlsplit(values["url"]).hostname):
+            named["host"] = host
+    return named
 
 
 def _why_refused(step: AddedStep, article: Mapping[str, Any], refused: IntakeRefused) -> str:

@@ -19,7 +19,7 @@ _NOTHING_SENT: Final = "Nothing is sent afterwards"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepView:
-    """One step. `target` names its intent, `sends` has a row for each value, and `note` says how final it is."""
+    """One step. `target` is its intent, if that has another name. `note` says where it goes and how final it is."""
 
     name: str
     summary: str
@@ -75,10 +75,13 @@ def _step_view(step: ShownStep) -> StepView:
     note = "Safe to repeat." if step.is_harmless else "Withdrawing the article does not recall it."
     if step.needs_own_approval:
         note += " Its system is rated high-risk, so it asks for an approval of its own."
+    if step.destination:
+        note = f"Goes to: {', '.join(f'{name} {value}' for name, value in sorted(step.destination.items()))}. {note}"
+    target = intent if step.place == "default" else f"{intent} on {step.place}"
     return StepView(
         name=step.name,
         summary=step.summary,
-        target=intent if step.place == "default" else f"{intent} on {step.place}",
+        target="" if target == step.name else target,
         sends=[row for name, value in step.sends.items() for row in _rows(name, value)],
         note=note,
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._jobs import JobWorld
@@ -30,4 +31,5 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     BatchWorld,
     HandoverWorld,
     OutcomeWorld,
+    AddedStepWorld,
 )

@@ -17,8 +17,16 @@ from tests.support.manual import LOGIN_LINK, claude_desktop, connector_block, pe
 from tests.support.services import wait_until
 from tests.testbeds.third_party.servers import installed
 
-PAGES = ("connector.md", "daily-articles.md", "database.md", "getting-started.md", "python-intents.md", "wrapping.md")
-"""`test_transcripts.py` follows database.md, and `test_daily_articles.py` daily-articles.md."""
+PAGES = (
+    "connector.md",
+    "daily-articles.md",
+    "database.md",
+    "getting-started.md",
+    "python-intents.md",
+    "refresh-articles.md",
+    "wrapping.md",
+)
+"""`test_transcripts.py` follows database.md, and each of the two on articles has a test file of its name."""
 WAIT_S = 120
 
 

@@ -1,20 +1,27 @@
 """Steps that an operator adds after a publication, an edit or a withdrawal."""
 
+import asyncio
 import json
+import subprocess
+import sys
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from adapters.sandbox.faults import ArmedFault, FaultKind
 from server.console.app import console_app
 from tests.e2e.real import fresh_name
+from tests.e2e.world import environment
+from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor, text
-from tests.support.added_steps import chain_at, states
+from tests.support.added_steps import TOKEN, chain_at, states
 from tests.support.wordpress.editing import MARCH, TYPO
 
 
 @pytest.fixture
 async def chain(tmp_path):
-    async with chain_at(tmp_path) as made:
+    (home := tmp_path / "home").mkdir()
+    async with chain_at(home) as made:
         yield made
 
 
@@ -81,6 +88,9 @@ async def test_nothing_is_sent_for_a_post_that_readers_cannot_see(real_chain):
     await chain.restart(
         chain.mastodon().replace("arguments =", 'on = ["publication", "edit", "withdrawal"]\narguments =')
     )
+    scheduled = await chain.article(fresh_name(), publish_at=f"{datetime.now(UTC) + timedelta(days=2):%FT%TZ}")
+    assert sent_after(await chain.shown(scheduled)) == ["mastodon"]
+    await chain.sign(scheduled)
     draft = await chain.article(name, status="draft")
     assert "added_steps" not in (await chain.shown(draft))["subject"]
     await chain.run(draft)
@@ -149,7 +159,7 @@ async def test_a_refused_step_opens_a_review_and_holds_nothing_else(chain):
     await chain.until(first, lambda view: view.nested_sagas[1].state == "SUCCESS")
     stuck = await chain.rested(first)
     assert (stuck["state"], stuck["live"], stuck["done"]) == ("NEEDS_REVIEW", True, False), stuck
-    assert "Step waiting for a person: indexnow." in stuck["say_to_user"]
+    assert "Step failed or refused, which an administrator must look into: indexnow." in stuck["say_to_user"]
     assert (await chain.room.desk.asks("status", first["command_id"])).code == 5
 
     assert (await chain.run(await chain.edit(stuck["url"], **swap("3 May", "4 May"))))["state"] == "SUCCESS"
@@ -166,6 +176,7 @@ async def test_a_lost_response_is_resent_only_if_that_is_harmless(chain):
     await chain.sign(proposed)
     view = await chain.until(proposed, lambda view: view.nested_sagas[0].state == "SUCCESS" and view.reviews)
     assert (view.live, view.done, [review.kind for review in view.reviews]) == (True, False, ["OUTCOME_UNKNOWN"])
+    assert "Step with an unknown outcome, which an administrator must check: mastodon." in view.say_to_user
     done = await chain.rule(proposed, "present")
     assert (done["state"], done["done"]) == ("SUCCESS", True), done
     assert (len(chain.engines.announced), len(chain.social.posted)) == (2, 1)
@@ -244,19 +255,41 @@ systems.telegram = { url = "${settings.url}/bot${secrets.token}" }
 [[steps]]
 name = "post"
 request = "POST /sendMessage"
-json = { chat_id = "@blog", text = "${args.text}" }
+json = { chat_id = "${settings.channel}", text = "${args.text}" }
 rejected = "!body.ok"
 result = { id = "body.result.message_id" }
 """
 
 
 async def test_a_service_can_have_its_token_in_the_path_and_its_errors_in_the_body(chain):
-    await chain.restart(chain.copy("telegram", '{ text = "${article.title}" }', TELEGRAM))
+    sections = chain.copy("telegram", '{ text = "${article.title}" }', TELEGRAM)
+    await chain.restart(sections.replace("token_file", 'channel = "@blog"\ntoken_file'))
     chain.social.fail_next(200, {"ok": False, "description": "chat not found"})
     proposed = await chain.article("fair")
+    page, terminal = await chain.screens(proposed)
+    assert "telegram: Post to the channel. Goes to: channel @blog, host 127.0.0.1." in terminal
+    assert ("<h3>telegram</h3>" in page, "channel @blog" in page, TOKEN in page) == (True, True, False)
     assert states(await chain.run(proposed)) == {"telegram": "NEEDS_REVIEW"}
     assert states(await chain.rule(proposed, "continue")) == {"telegram": "SUCCESS"}
     assert chain.social.posted == [("/sendMessage", {"chat_id": "@blog", "text": "Fair"})]
+
+
+async def test_a_tool_of_an_mcp_server_is_a_step_and_its_error_is_put_to_an_operator(chain):
+    notes = chain.home / "../notes.txt"
+    server = (sys.executable, str(ROOT / "tests/testbeds/notes_mcp.py"), str(notes))
+    wrap = (sys.executable, "-m", "server", "wrap", "notes", "--yes", "--home", str(chain.home), "--", *server)
+    await asyncio.to_thread(subprocess.run, wrap, env=environment(), stdin=subprocess.DEVNULL, check=True)
+    chain.base = chain.room.desk.settings.read_text()
+    arguments = '{ text = "${article.title}", reference = "${article.id}" }'
+    await chain.restart(f'[site.blog.steps.note]\nintent = "notes.add_note"\narguments = {arguments}')
+    assert states(await chain.run(await chain.article("fair"))) == {"note": "SUCCESS"}
+
+    refused = await chain.article("figs", title="forbidden")
+    await chain.sign(refused)
+    view = await chain.until(refused, lambda view: view.reviews)
+    assert (view.live, view.nested_sagas[0].error_code) == (True, "tool_error")
+    assert "Step failed: note." in view.say_to_user
+    assert [line.split()[:2] for line in notes.read_text().splitlines()] == [["fair", "Fair"]]
 
 
 async def test_a_step_whose_values_do_not_fit_is_left_out_before_the_approval(chain):
@@ -310,6 +343,7 @@ async def test_a_step_asks_again_if_its_destination_has_changed(chain):
     waiting = await chain.run(proposed)
     assert (waiting["live"], states(waiting), chain.social.posted) == (True, {"mastodon": "AWAITING_APPROVAL"}, [])
     assert "settings have changed" in waiting["warnings"][0]
+    assert "Step waiting for a separate approval: mastodon." in waiting["say_to_user"]
     await chain.run(await chain.room.query(command_id=waiting["nested_sagas"][0]["resource_id"]))
     assert (await chain.until(proposed, lambda view: view.done)).state == "SUCCESS"
     assert [body["visibility"] for _, body in chain.social.posted] == ["unlisted"]

@@ -30,7 +30,7 @@ class Newsroom:
     async def token(self, options="", agent="writer"):
         return await self.remit(f"token issue --agent {agent} --uses 20 --open 20 --out {self.token_file} {options}")
 
-    async def start(self):
+    async def start(self, *, has_worker=True):
         self.at = await self.stack.enter_async_context(
             open_installation(load_config(self.desk.home, token_file=self.token_file))
         )
@@ -39,7 +39,7 @@ class Newsroom:
         self.worker = self.at.worker(outside.ports, MemoryBus())
         self.tools, self.runner = self.at.tools(self.worker.wake), ReadRunner(self.worker.env, outside.ports)
         self.stop_reading = asyncio.Event()
-        for work in (self.worker.run(asyncio.Event()), self.runner.run(self.stop_reading)):
+        for work in (self.worker.run(asyncio.Event()), self.runner.run(self.stop_reading)) if has_worker else ():
             task = asyncio.create_task(work)
             self.stack.push_async_callback(asyncio.wait, {task})
             self.stack.callback(task.cancel)

@@ -15,21 +15,27 @@ from server.intents.worlds import WORLDS
 from tests.simulation.mutants import runs_a_rolled_back_plan_again
 from tests.support.engine.mutants import (
     INTENT_MUTANTS,
+    announces_a_withdrawn_article,
     checks_the_turn_only_before_the_fence,
     continues_from_a_restored_journal,
     continues_without_asking,
     fails_without_a_rollback,
     ignores_late_requests,
     ignores_writes_in_flight,
+    repeats_a_step_after_a_restore,
     restocks_on_every_cancellation,
     skips_a_failed_call,
     trusts_the_row_of_a_call,
+    trusts_the_row_of_a_step,
     undoes_over_a_later_change,
 )
 from tests.support.sampling import sampled
 
 FIRST_SEEDS = {
     trusts_the_row_of_a_call: 50,
+    trusts_the_row_of_a_step: 6,
+    announces_a_withdrawn_article: 4,
+    repeats_a_step_after_a_restore: 68,
     skips_a_failed_call: 10,
     continues_from_a_restored_journal: 471,
     undoes_over_a_later_change: 59,
@@ -63,6 +69,13 @@ def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.UNDO_KEEPS_CHANGES]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_simulated_steps_after_an_article_send_only_what_was_signed():
+    report = run_all_schedules(sampled(14, full=350), world="added-steps", intents=WORLDS)
+    assert report.failed == []
+    laws = (Invariant.PLAN_IS_SIGNED, Invariant.STOPS_HOLD, Invariant.NOTHING_LOST)
+    assert min(report.kills, *(report.checked[law] for law in laws)) > 0
 
 
 def test_a_simulated_webhook_hears_every_outcome():

@@ -73,17 +73,23 @@ class Chain(Site):
         self.base = room.desk.settings.read_text()
         (self.home / "intents").mkdir(exist_ok=True)
         write_secret(self.home, "mastodon", TOKEN)
-        write_secret(self.home, "indexnow", indexnow.KEY)
 
     async def image(self):
         headers = {"Content-Disposition": "attachment; filename=jam.png", "Content-Type": "image/png"}
         return (await self.room.person.post("media", content=png(1), headers=headers)).json()["id"]
 
+    def shipped(self, name, settings, **secrets):
+        """Return the section that enables a shipped system."""
+        shutil.copy(SHIPPED / f"{name}.toml", self.home / "intents")
+        values = {"file": f"intents/{name}.toml", **settings}
+        for key, value in secrets.items():
+            write_secret(self.home, f"{name}.{key}", value)
+            values[f"{key}_file"] = f"secrets/{name}.{key}"
+        return f"[intent.{name}]\n" + "".join(f'{key} = "{value}"\n' for key, value in values.items())
+
     def indexnow(self):
-        shutil.copy(SHIPPED / "indexnow.toml", self.home / "intents")
-        site = self.room.site.url
-        enabled = f'file = "intents/indexnow.toml"\nurl = "{self.engines.url}"\nsite = "{site}"'
-        return f'[intent.indexnow]\n{enabled}\nkey_file = "secrets/indexnow"\n{guide_block("steps.indexnow")}'
+        settings = {"url": self.engines.url, "site": self.room.site.url}
+        return self.shipped("indexnow", settings, key=indexnow.KEY) + guide_block("steps.indexnow")
 
     def mastodon(self):
         """Follow the guide."""
@@ -95,12 +101,12 @@ class Chain(Site):
         enabled = f'file = "intents/{name}.{suffix}"\nurl = "{self.social.url}"\ntoken_file = "secrets/mastodon"'
         return f"[intent.{name}]\n{enabled}\n[site.blog.steps.{name}]\narguments = {arguments}\n"
 
-    async def restart(self, *sections):
+    async def restart(self, *sections, has_worker=True):
         """Stop Remit, and start it with these sections in addition to the site's."""
         await self.stop()
         self.room.desk.settings.write_text("\n".join((self.base, *sections)))
         self._running = self.room.stack = contextlib.AsyncExitStack()
-        await self.room.start()
+        await self.room.start(has_worker=has_worker)
 
     async def stop(self):
         if self._running is not None:

@@ -66,6 +66,7 @@ class ShownStep(AddedStep):
     """A step with what its approver is told.
 
     sends: its arguments, with a description in place of the HTML, the picture and earlier results.
+    destination: the intent's settings that say where it goes.
     definition, policy_hash: the version of the intent and the hash of its settings. With others, it asks again.
     """
 
@@ -74,6 +75,7 @@ class ShownStep(AddedStep):
     definition: int
     policy_hash: str
     needs_own_approval: bool = False
+    destination: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

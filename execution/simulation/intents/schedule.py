@@ -84,6 +84,9 @@ class IntentSchedule:
     def _new_clients(self) -> dict[str, Clients]:
         return {self._intent.name: Clients()}
 
+    def _new_ports(self, store: Store) -> Ports:
+        return Ports(artifacts=_EmptyArtifacts(), intents=self._new_clients())
+
     def run(self) -> ScheduleResult:
         """Run until every command has ended and no request is in transit, then check the invariants."""
         loop, endings = self._loop, []
@@ -151,7 +154,7 @@ class IntentSchedule:
         return Worker(
             store=store,
             catalog=self._catalog,
-            ports=Ports(artifacts=_EmptyArtifacts(), intents=self._new_clients()),
+            ports=self._new_ports(store),
             clock=self._clock,
             ids=self._ids,
             chance=SeededJitter(self._rng),

@@ -26,7 +26,10 @@ _UNLISTED: Final = "no approval that Remit can read lists it"
 _VERIFIED: Final = "done and verified"
 _ACCEPTED: Final = "accepted, but not verified"
 _UNFINISHED: Final = "not finished"
-_NEEDS_PERSON: Final = "waiting for a person"
+_IN_REVIEW: Final = "failed or refused, which an administrator must look into"
+_IN_DOUBT: Final = "with an unknown outcome, which an administrator must check"
+_NEEDS_APPROVAL: Final = "waiting for a separate approval"
+_HELD: Final = "on hold until an administrator acts"
 _UNKNOWN: Final = "with an unknown outcome"
 _FAILED: Final = "failed"
 _STOPPED: Final = "stopped"
@@ -34,7 +37,8 @@ _NOT_STARTED: Final = "not started"
 _COVERED: Final = "to follow"
 _LEFT_OUT: Final = "left out"
 _GAPS: Final = (_FAILED, _UNKNOWN, _STOPPED, _NOT_STARTED)
-_WORST_FIRST: Final = (_NEEDS_PERSON, *_GAPS, _UNFINISHED, _ACCEPTED, _VERIFIED, _COVERED, _LEFT_OUT)
+_NEEDING_PERSON: Final = (_IN_REVIEW, _IN_DOUBT, _NEEDS_APPROVAL, _HELD)
+_WORST_FIRST: Final = (*_NEEDING_PERSON, *_GAPS, _UNFINISHED, _ACCEPTED, _VERIFIED, _COVERED, _LEFT_OUT)
 """The order of the sentences, because an agent's message is cut at its end."""
 
 
@@ -95,7 +99,7 @@ def _steps_of(conn: Connection, article: SagaState, status_of: StatusOf) -> list
 
 def _outcome_of(command: CommandView) -> str:
     if not command.done:
-        return _NEEDS_PERSON if _needs_person(command) else _UNFINISHED
+        return _why_person_is_needed(command) if _needs_person(command) else _UNFINISHED
     if command.state == State.SUCCESS and command.ending == "completed":
         return _VERIFIED if command.verified else _ACCEPTED
     if command.state != TOOL_ERROR and command.answers.executed == "unknown":
@@ -103,6 +107,12 @@ def _outcome_of(command: CommandView) -> str:
     if command.ending in ("cancelled", "revoked", "rejected", "approval_expired"):
         return _STOPPED
     return _FAILED
+
+
+def _why_person_is_needed(command: CommandView) -> str:
+    if command.reviews:
+        return _IN_DOUBT if command.answers.unknown else _IN_REVIEW
+    return _NEEDS_APPROVAL if command.state == Blocker.AWAITING_APPROVAL else _HELD
 
 
 def _needs_person(command: CommandView) -> bool:

@@ -348,7 +348,8 @@ def render_added_steps(added: StepsView | None) -> Iterator[RenderableType]:
         return
     yield text_line(f"\n{added.heading}:", "bold")
     for step in added.steps:
-        yield text_line(f"  {step.name} ({step.target}): {step.summary.rstrip('.')}. {step.note}")
+        target = f" ({step.target})" if step.target else ""
+        yield text_line(f"  {step.name}{target}: {step.summary.rstrip('.')}. {step.note}")
         if step.sends:
             yield quote_untrusted([line for name, value in step.sends for line in f"{name}: {value}".split("\n")], {})
     for sentence in added.left_out:

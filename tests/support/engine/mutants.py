@@ -9,7 +9,8 @@ from execution.core._decisions import compensation, decide
 from execution.core._plans import groups
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
-from execution.engine import _group_approval, _turns, after_restore
+from execution.engine import _added_step_approval, _group_approval, _turns, after_restore
+from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._jobs import JobWorld
@@ -79,6 +80,18 @@ def trusts_the_row_of_a_call(patch):
     patch.setattr(_group_approval, "_call_problem", lambda *_: None)
 
 
+def trusts_the_row_of_a_step(patch):
+    patch.setattr(_added_step_approval, "has_same_values", lambda *_: True)
+
+
+def announces_a_withdrawn_article(patch):
+    patch.setattr(_added_step_approval, "lapse_reason", lambda *_: None)
+
+
+def repeats_a_step_after_a_restore(patch):
+    patch.setattr(_added_step_approval, "_reason_to_ask_again", lambda *_: None)
+
+
 def replaces_move(patch, change):
     next_move = groups.next_move
     patch.setattr(groups, "next_move", lambda state: change(next_move(state), state))
@@ -115,6 +128,9 @@ INTENT_MUTANTS = [
     (fails_without_a_rollback, FileWorld, Invariant.PLAN_IS_TRUE),
     (continues_from_a_restored_journal, FileWorld, Invariant.PLAN_IS_TRUE),
     (undoes_over_a_later_change, FileWorld, Invariant.UNDO_KEEPS_CHANGES),
+    (trusts_the_row_of_a_step, AddedStepWorld, Invariant.PLAN_IS_SIGNED),
+    (announces_a_withdrawn_article, AddedStepWorld, Invariant.STOPS_HOLD),
+    (repeats_a_step_after_a_restore, AddedStepWorld, Invariant.CONSISTENT),
     (lets_calls_overtake, CallWorld, Invariant.IN_ORDER),
     (ignores_writes_in_flight, CallWorld, Invariant.IN_ORDER),
     (checks_the_turn_only_before_the_fence, CallWorld, Invariant.IN_ORDER),

@@ -1,0 +1,285 @@
+"""Publishes an article with three added steps, through freezes, an edit, a withdrawal, a restore and altered rows."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import reduce
+from operator import getitem
+from random import Random
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from execution.admin.operations import OperationRefused, Operations
+from execution.admission.intake import Intake
+from execution.api.calls import AnyContext
+from execution.api.clients import Clients
+from execution.api.compiler import compile_intent
+from execution.api.model import Context, Intent, Rejected, Step, Unavailable
+from execution.catalog import AddedStepSettings, Catalog, Place
+from execution.core._plans.added_steps import AddedStep, Occasion
+from execution.core.command import Review, SagaState, parse_params
+from execution.core.events import canonical
+from execution.core.follow_up import SKIP_STEPS, has_steps_to_run, step_link_of
+from execution.core.states import CommandKind, ReviewKind, State, Verdict
+from execution.ports import Ports
+from execution.proposal import Proposal
+from execution.sagas._publish_settings import PublishSettings, SiteRules
+from execution.sagas.publishing._steps.added_steps import ArticleSteps
+from execution.sagas.publishing.saga import publish_intent
+from execution.sagas.withdrawal.saga import withdrawal_intent, withdrawal_proposal
+from execution.simulation.bench import SimulationDatabase
+from execution.simulation.environment import DEFAULT_SETTINGS
+from execution.simulation.fakes.database_mail import JournalArtifacts
+from execution.simulation.fakes.wordpress import SimulatedWordPress
+from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
+from execution.simulation.intents._watched_schedule import WatchedSchedule
+from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
+from execution.simulation.intents.world import FinishedProposal
+from execution.simulation.monitors.witness import Invariant
+from execution.simulation.network import EffectLog, FaultRates, SimulatedNetwork, SystemLimits
+from execution.simulation.scenario import BLOG
+from execution.store import schema
+from execution.store._access import authority
+from execution.store.writer import Store
+
+_URL: Final = "https://blog.example/tea/"
+_TITLE: Final = "Tea"
+_ALTERED: Final = "altered"
+_READS: Final = {"announce": "article.url", "draft": "article.title", "post": "steps.draft.id"}
+"""The value that each step sends."""
+_SIGNED: Final = {"announce": _URL, "draft": _TITLE, "post": f"draft of {_TITLE}"}
+_STOPS: Final = {"freeze": "freeze:all", "revoke": f"revoked:agent:{AGENT.principal}"}
+_EVENTS: Final = ("none", *_STOPS, "edit", "withdraw", "restore", "alter")
+_IDLE_S: Final = 20.0
+
+
+class _Arguments(BaseModel):
+    text: str
+
+
+class AddedStepWorld(ScheduledWorld):
+    """A harmless announcement, a draft on another service, and its release, which has no lookup."""
+
+    name = "added-steps"
+
+    def __init__(self, rng: Random) -> None:
+        self._rng = rng
+        self.received: dict[str, list[str]] = {name: [] for name in _READS}
+        self.skipped = [name for name in _READS if rng.random() < 0.1]
+        self._refusals = {name: rng.choice((0, 0, 1)) for name in _READS}
+        steps = (
+            Step("announce", self._receive, harmless=True),
+            Step("draft", self._receive, lookup=self._find_draft, max_run_s=10),
+            Step("post", self._receive),
+        )
+        self.intents = [
+            Intent(step.name, summary="Send a text", arguments=_Arguments, key="text", steps=[step]) for step in steps
+        ]
+        self.intent, self.proposals = self.intents[0], []
+
+    @classmethod
+    def schedule(cls, bench: SimulationDatabase, seed: int) -> IntentSchedule:
+        return AddedStepSchedule(bench, cls, seed)
+
+    def _receive(self, ctx: Context[_Arguments, None]) -> str:
+        if self._refusals[ctx.step]:
+            self._refusals[ctx.step] -= 1
+            raise Rejected("not_now")
+        if self._rng.random() < 0.2:
+            raise Unavailable
+        self.received[ctx.step].append(ctx.args.text)
+        return f"{ctx.step} of {ctx.args.text}"
+
+    def _find_draft(self, ctx: Context[_Arguments, None]) -> list[str]:
+        return [f"draft of {text}" for text in self.received["draft"] if text == ctx.args.text]
+
+    def check(self, endings: Sequence[FinishedProposal]) -> Iterator[str]:
+        for name in ("draft", "post"):
+            if len(self.received[name]) > 1:
+                yield f"the step {name} took effect {len(self.received[name])} times"
+
+
+class AddedStepSchedule(WatchedSchedule):
+    """One seed of the world. One kind of event happens while the steps run."""
+
+    _world: AddedStepWorld
+
+    def __init__(self, bench: SimulationDatabase, world: type[AddedStepWorld], seed: int) -> None:
+        super().__init__(bench, world, seed)
+        wire = SimulatedNetwork(self._loop, self._rng, EffectLog(), "wordpress", SystemLimits(), FaultRates())
+        self._site = SimulatedWordPress(wire, plugin=False, alters=False)
+        settings = PublishSettings(sites={BLOG: SiteRules(url="https://blog.example/{slug}/")})
+        articles = [replace(each(settings), added_steps=ArticleSteps) for each in (publish_intent, withdrawal_intent)]
+        self._steps = [compile_intent(each, {SIM: Place()}, hooks=self._network) for each in self._world.intents]
+        self._catalog = Catalog([*articles, *self._steps])
+        steps = [_added_step(name, entry.name) for name, entry in zip(_READS, self._steps, strict=True)]
+        self._catalog.added_steps = AddedStepSettings(by_site={BLOG: steps}, render=_render)
+        self._event = _EVENTS[seed % len(_EVENTS)]
+        self._stop = self._article_id = self._withdrawal_id = ""
+        self._is_abandoned = False
+
+    def _new_ports(self, store: Store) -> Ports:
+        clients = {entry.name: Clients() for entry in self._steps}
+        return Ports(artifacts=JournalArtifacts(store, None), wordpress={BLOG: self._site}, intents=clients)
+
+    async def _operate(self, store: Store) -> list[FinishedProposal]:
+        intake = Intake(store, self._catalog, self._clock, self._ids, DEFAULT_SETTINGS)
+        operations = Operations(store, self._clock)
+        self._article_id = (await intake.propose(self._article(1), AGENT)).command_id
+        event = asyncio.create_task(self._cause_event(store, intake))
+        while not (self._is_finished() and event.done()):
+            await asyncio.sleep(self._rng.random() * _IDLE_S)
+            for saga in tuple(self._sagas.values()):
+                with suppress(OperationRefused):
+                    await self._answer(operations, saga)
+            await self._rule_on_reviews(operations)
+        event.result()
+        self._check_endings()
+        return [FinishedProposal({}, saga.root.state.value, saga) for saga in self._sagas.values()]
+
+    def _article(self, version: int) -> Proposal:
+        content = f"<p>Version {version}</p>".encode()
+        arguments = {"title": _TITLE, "slug": "tea", "content_format": "html", SKIP_STEPS: self._world.skipped}
+        return Proposal(
+            intent="propose_publish",
+            site=BLOG,
+            object_id="tea",
+            version=version,
+            arguments={**arguments, "content_sha256": hashlib.sha256(content).hexdigest()},
+            content=content,
+            content_media_type="text/html",
+        )
+
+    async def _answer(self, operations: Operations, saga: SagaState) -> None:
+        """Approve what asks. A step that asks is cancelled if it was altered or has been sent already."""
+        link = step_link_of(saga.root)
+        if link is not None and saga.approvals and not saga.approvals[-1].given and not saga.root.is_terminal:
+            may_ask = self._event in ("restore", "alter")
+            self._check_invariant(Invariant.CONSISTENT, may_ask, f"{link.name} asks for an approval of its own")
+            if _ALTERED in saga.root.params or self._world.received[link.name]:
+                await operations.cancel(saga.root.command_id, operator=OPERATOR, reason=SIM)
+                return
+        await self._approve_if_pending(operations, saga)
+
+    def _is_finished(self) -> bool:
+        return super()._is_finished() and not any(map(has_steps_to_run, self._sagas.values()))
+
+    def _started_steps(self) -> list[SagaState]:
+        return [saga for saga in self._sagas.values() if step_link_of(saga.root)]
+
+    async def _cause_event(self, store: Store, intake: Intake) -> None:
+        count = self._rng.randint(1, len(_READS))
+        await self._until(lambda: len(self._started_steps()) >= count or self._is_finished())
+        if self._event == "alter":
+            await self._alter_newest_step(store)
+            return
+        await self._until(lambda: self._sagas[self._article_id].root.is_terminal)
+        match self._event:
+            case "freeze" | "revoke":
+                await self._stop_for_a_while(store, _STOPS[self._event])
+            case "edit":
+                await intake.propose(self._article(2), AGENT)
+            case "withdraw":
+                proposal = withdrawal_proposal(self._sagas[self._article_id], reason=SIM)
+                self._withdrawal_id = (await intake.propose(proposal, AGENT)).command_id
+            case "restore":
+                backup = self._bench.backup()
+                await asyncio.sleep(self._rng.random() * _IDLE_S * 3)
+                await self._stop_workers()
+                self._load_backup(backup)
+                await self._start_after_restore(store)
+            case _:
+                pass
+
+    async def _stop_for_a_while(self, store: Store, scope: str) -> None:
+        now_ms = self._clock.now_ms()
+        await store.transact(lambda conn: authority.restrict(conn, scope, reason=SIM, by=OPERATOR, now_ms=now_ms))
+        self._stop = scope
+        await asyncio.sleep(self._rng.random() * 100)
+        self._stop = ""
+        await store.transact(lambda conn: authority.lift(conn, scope))
+
+    async def _alter_newest_step(self, store: Store) -> None:
+        saga = next(iter(self._started_steps()), None)
+        if saga is None or saga.attempts or saga.root.is_terminal:
+            return
+        self._is_journal_altered = True
+        params, columns = parse_params(saga.root.params), schema.COMMANDS.c
+        altered = canonical({**params, "plan": {**params["plan"], "arguments": {"text": _ALTERED}}})
+        update = schema.COMMANDS.update().where(columns.command_id == saga.root.command_id)
+        await store.transact(
+            lambda conn: conn.execute(update.values(params=altered, version=columns.version + 1)).close()
+        )
+
+    def _choose_review_verdict(self, saga: SagaState, review: Review) -> Verdict:
+        link = step_link_of(saga.root)
+        if link is not None and review.kind is ReviewKind.OUTCOME_UNKNOWN:
+            verdict = Verdict.PRESENT if self._world.received[link.name] else Verdict.ABSENT
+        elif link is not None and Verdict.ABANDON in review.verdicts and self._rng.random() < 0.2:
+            verdict = Verdict.ABANDON
+        else:
+            verdict = Verdict.CONTINUE
+        if self._event == "restore" and self._was_refused(review, verdict):
+            verdict = Verdict.ABANDON
+        self._is_abandoned |= verdict is Verdict.ABANDON
+        return verdict
+
+    def _check_attempt(self, saga: SagaState, before: Mapping[str, SagaState]) -> None:
+        link = step_link_of(saga.root)
+        if link is None or not saga.attempts[-1].request_digest:  # a restore adds attempts that send nothing
+            return
+        self._check_invariant(Invariant.STOPS_HOLD, not self._stop, f"{link.name} was sent despite {self._stop}")
+        withdrawal = before.get(self._withdrawal_id)
+        is_withdrawn = withdrawal is not None and withdrawal.root.state is State.SUCCESS
+        is_outdated = is_withdrawn and link.command_id == self._article_id
+        self._check_invariant(Invariant.STOPS_HOLD, not is_outdated, f"{link.name} was sent after the withdrawal")
+
+    def _on_send(self, ctx: AnyContext, digest: str) -> None:
+        was_public = any(effect.operation == "publish" for effect in self._site.wire.log.effects)
+        is_signed = was_public and ctx.step not in self._world.skipped and ctx.args.text == _SIGNED[ctx.step]
+        self._check_invariant(Invariant.PLAN_IS_SIGNED, is_signed, f"{ctx.step} sent {ctx.args}, which nobody signed")
+        self._approved.add(ctx.command_id)
+        super()._on_send(ctx, digest)
+
+    def _check_endings(self) -> None:
+        is_live = any(post.status == "publish" for post in self._site.posts.values())
+        self._check_invariant(
+            Invariant.FORWARD_ONLY, is_live != bool(self._withdrawal_id), "the article's state is wrong"
+        )
+        succeeded = [
+            row.command_type.lower()
+            for saga in self._started_steps()
+            for row in saga.members
+            if saga.root.state is State.SUCCESS
+            and row.command_type.lower() in _READS
+            and row.kind is not CommandKind.GATE
+        ]
+        for name, texts in self._world.received.items():
+            is_true = len(texts) >= succeeded.count(name)
+            self._check_invariant(Invariant.SUCCESS_IS_TRUE, is_true, f"{name} succeeded without an effect")
+        if self._event in ("none", "freeze", "edit") and not self._is_abandoned:
+            left_out = {*self._world.skipped, *(["post"] if "draft" in self._world.skipped else [])}
+            due = [name for name in (*_READS, *(["announce"] if self._event == "edit" else [])) if name not in left_out]
+            self._check_invariant(Invariant.NOTHING_LOST, sorted(due) == sorted(succeeded), f"{succeeded} of {due} ran")
+
+
+def _added_step(name: str, intent: str) -> AddedStep:
+    is_harmless = name == "announce"
+    return AddedStep(
+        name=name,
+        intent=intent,
+        place=SIM,
+        occasions=[each.value for each in Occasion if is_harmless or each is Occasion.PUBLICATION],
+        arguments={"text": _READS[name]},
+        reads=[_READS[name].split(".")],
+        is_harmless=is_harmless,
+    )
+
+
+def _render(paths: Mapping[str, str], scope: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: reduce(getitem, path.split("."), scope) for name, path in paths.items()}
