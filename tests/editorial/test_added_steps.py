@@ -143,7 +143,9 @@ async def test_earlier_proposals_neither_gain_a_step_nor_stop(chain):
 
     later = await chain.article("plums")
     await chain.restart(chain.mastodon().partition("[site")[0])
-    done = await chain.run(later)
+    await chain.sign(later)
+    await chain.until(later, lambda view: any(each.state == "SUCCESS" for each in view.nested_sagas))
+    done = await chain.rested(later)
     assert (done["live"], states(done)) == (True, {"indexnow": "NOT_RUN", "mastodon": "SUCCESS"}), done
     assert "The step indexnow does not run, because its intent is no longer configured." in done["warnings"]
     view = await chain.until(later, lambda view: view.reviews)
@@ -347,6 +349,25 @@ async def test_a_step_asks_again_if_its_destination_has_changed(chain):
     await chain.run(await chain.room.query(command_id=waiting["nested_sagas"][0]["resource_id"]))
     assert (await chain.until(proposed, lambda view: view.done)).state == "SUCCESS"
     assert [body["visibility"] for _, body in chain.social.posted] == ["unlisted"]
+
+
+async def test_after_a_restore_a_step_that_had_not_started_asks_for_its_own_approval(chain):
+    sections = (
+        chain.copy("drafts", '{ title = "${article.title}" }'),
+        chain.copy("release", '{ title = "${steps.drafts.id}" }'),
+    )
+    await chain.restart(*sections)
+    chain.social.fail_next(400)
+    proposed = await chain.article("fair")
+    await chain.run(proposed)
+    await chain.stop()
+    (chain.home / "remit.db.incarnation").unlink()
+    await chain.restart(*sections)
+    await chain.room.remit(f"freeze off --all --operator-key {chain.home}/operators/olivia.pem")
+    await chain.rule(proposed, "continue")
+    view = await chain.until(proposed, lambda view: view.nested_sagas[1].state == "AWAITING_APPROVAL" or view.done)
+    assert (view.done, [path for path, _ in chain.social.posted]) == (False, ["/drafts"])
+    assert "restored from a backup" in view.warnings[0]
 
 
 async def test_a_step_whose_stored_arguments_differ_from_the_signed_ones_is_not_sent(chain):

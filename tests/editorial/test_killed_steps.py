@@ -82,7 +82,7 @@ async def test_the_article_stays_live_and_nothing_unsafe_is_sent_twice(tmp_path,
         ]
         cuts = Cuts(writes, worker.kill)
         if fault == "killed":
-            await chain.restart(*sections, "[engine]\nlease_s = 3.0\nrenew_s = 1.0\nsweep_s = 0.2", has_worker=False)
+            await chain.restart(*sections, "[engine]\nlease_s = 5.0\nrenew_s = 1.0\nsweep_s = 0.2", has_worker=False)
             await asyncio.to_thread(worker.start)
         await chain.sign(proposed)
         reader = await stack.enter_async_context(httpx.AsyncClient(trust_env=False, timeout=60))

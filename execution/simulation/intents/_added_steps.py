@@ -192,6 +192,7 @@ class AddedStepSchedule(WatchedSchedule):
                 await asyncio.sleep(self._rng.random() * _IDLE_S * 3)
                 await self._stop_workers()
                 self._load_backup(backup)
+                self._incarnation = "restored"  # as at every start on a restored journal
                 await self._start_after_restore(store)
             case _:
                 pass
@@ -241,7 +242,9 @@ class AddedStepSchedule(WatchedSchedule):
 
     def _on_send(self, ctx: AnyContext, digest: str) -> None:
         was_public = any(effect.operation == "publish" for effect in self._site.wire.log.effects)
-        is_signed = was_public and ctx.step not in self._world.skipped and ctx.args.text == _SIGNED[ctx.step]
+        link = step_link_of(self._sagas[ctx.command_id].root)
+        is_listed = link is not None and (link.command_id == self._withdrawal_id or ctx.step not in self._world.skipped)
+        is_signed = was_public and is_listed and ctx.args.text == _SIGNED[ctx.step]
         self._check_invariant(Invariant.PLAN_IS_SIGNED, is_signed, f"{ctx.step} sent {ctx.args}, which nobody signed")
         self._approved.add(ctx.command_id)
         super()._on_send(ctx, digest)

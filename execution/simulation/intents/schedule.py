@@ -71,6 +71,7 @@ class IntentSchedule:
         self._disk = DiskFaultRates(slow=rng.choice((0.0, 0.05)), lost=rng.choice((0.0, 0.01)))
         self._workers: list[asyncio.Task[None]] = []
         self._processes: list[SimulatedProcess] = []
+        self._incarnation = SIM
         self._is_journal_altered = False
         self._fenced = Counter[str]()
         self._approved: set[str] = set()
@@ -161,7 +162,7 @@ class IntentSchedule:
             settings=DEFAULT_SETTINGS,
             owner=name,
             installation=SIM,
-            incarnation=SIM,
+            incarnation=self._incarnation,
             approvers=_OPERATORS,
             operators=_OPERATORS,
         )
