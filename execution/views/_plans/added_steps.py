@@ -12,7 +12,7 @@ from execution.core._plans.added_steps import SKIPPED, StepProgress
 from execution.core._plans.groups import progress_of
 from execution.core.command import SagaState
 from execution.core.follow_up import frozen_step_names, has_steps_to_run
-from execution.core.states import NOT_RUN, Blocker, State
+from execution.core.states import NOT_RUN, Blocker, ReviewKind, State
 from execution.proposal import CommandView, NestedSagaView
 from execution.store._commands import registry
 from execution.store._commands.added_steps import load_listed_steps
@@ -111,7 +111,7 @@ def _outcome_of(command: CommandView) -> str:
 
 def _why_person_is_needed(command: CommandView) -> str:
     if command.reviews:
-        return _IN_DOUBT if command.answers.unknown else _IN_REVIEW
+        return _IN_DOUBT if command.reviews[0].kind == ReviewKind.OUTCOME_UNKNOWN else _IN_REVIEW
     return _NEEDS_APPROVAL if command.state == Blocker.AWAITING_APPROVAL else _HELD
 
 
