@@ -62,9 +62,12 @@ _CAUSES: Final = {
     f"file. {_EARLIER_FILE}",
     "connect_program_missing": f"The program that `command` in the intent's file names cannot be run. {_EARLIER_FILE}",
 }
-_TIMED_OUT: Final = (
-    "No response came in time. To wait longer, raise `timeout_s` for the system or the step in the intent's file."
-)
+_CAUSES_OF_OWN_INTENTS: Final = {
+    "no_answer_in_time": "No response came in time. To wait longer, raise `timeout_s` for the system or the step in "
+    "the intent's file.",
+    "http_403": "The system refused the request (HTTP 403). If its message does not say why, check the account's "
+    "permissions, and any firewall in front of the system.",
+}
 
 
 def explain_transport_error(code: str | None) -> str:
@@ -79,7 +82,7 @@ def causes_of(saga: SagaState) -> tuple[str, ...]:
     `quiescence_unknown`.
     """
     is_custom = "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
-    causes = _CAUSES | ({"no_answer_in_time": _TIMED_OUT} if is_custom else {})
+    causes = _CAUSES | (_CAUSES_OF_OWN_INTENTS if is_custom else {})
     found = (
         f"{row.command_type} got {code}. {causes.get(code, '')}".rstrip()
         for row in saga.members

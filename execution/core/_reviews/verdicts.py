@@ -367,8 +367,8 @@ def _describe_continue(review: Review, row: Command) -> str:
             "while the conflict remains."
         )
     return (
-        f"Reset the retry limit and retry {row.command_type}. Refused if the target system already has the change, "
-        "or has conflicting content."
+        f"Reset the retry limit and retry {row.command_type}. Refused if a lookup finds that the target system "
+        "already has the change, or has conflicting content."
     )
 
 
