@@ -31,6 +31,7 @@ from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, 
 from execution.engine._group_approval import planned_results
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
+from server.intents._pairs.naming import name_of
 from server.intents._pairs.preview import preview_call
 from server.intents._pairs.restore import listed
 from server.intents._pairs.state import NAME, ObjectState
@@ -104,6 +105,9 @@ def _replaces_deleted_object(state: ObjectState, ctx: AnyContext, after: Reading
         return False
     if after is not None and after[CURRENT].is_absent:
         return True
+    is_nameless = not state.lasting_ids and state.name == name_of(state.call, None)
+    if is_nameless and after is not None and after[CURRENT].digest:  # only its values tell it from another one
+        return after[CURRENT].digest != state.readings()[CURRENT].digest
     signed_name = PreviewData.of(ctx.results[CHANGED].data).name_digest
     return signed_name is not None and signed_name != state.readings()[NAME].digest
 

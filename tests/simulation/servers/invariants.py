@@ -155,7 +155,11 @@ def _untrue_statuses(trial):
     if write.has_succeeded and (not write.writes or write.event is Event.LOST_REQUEST):
         yield "a write that never arrived succeeded"
     if trial.again and write.is_guarded and trial.again.has_succeeded and not trial.again.writes:
-        yield "the deletion of a new object is taken for a duplicate"
+        # Beyond a list's first page, nothing tells a new object from none, and a retry must stay a duplicate.
+        if trial.is_new_object_shown:
+            yield "the deletion of a new object is taken for a duplicate"
+        elif trial.again.is_verified or "Nothing was done now" not in trial.again.status["say_to_user"]:
+            yield "the status of a duplicate claims that a new object was deleted"
     if write.is_verified and write.event is not Event.RENUMBERING:
         yield from _differences_from_page(trial)
     if write.has_succeeded and write.is_guarded and trial.job.is_update:

@@ -48,6 +48,7 @@ class Trial:
     write: Call
     undo: Call | None = None
     again: Call | None = None
+    is_new_object_shown: bool = True
 
 
 class TrialRunner:
@@ -71,7 +72,9 @@ class TrialRunner:
             return trial
         if self.event is Event.REUSED_ID and self.uid not in self.store.objects:
             self.session.let_time_pass()
-            self.store.create(reusing=number)
+            new = self.store.create(reusing=number)
+            is_paged = self.server.has(Habit.LIST_ONLY) and self.server.has(Habit.PAGED)
+            trial.is_new_object_shown = not is_paged or list(self.store.objects).index(new) < PAGE_SIZE
             trial.again = await self._call(Event.NOTHING, self._propose())
         elif write.page.promises_undo and self.uid in self.store.objects and self.event is not Event.RENUMBERING:
             trial.undo = await self._undo(self.undo_event, write)

@@ -101,6 +101,15 @@ async def test_a_retry_without_the_first_result_does_not_reach_the_next_object(d
     assert (tracker.calls().count("delete_issue"), tracker.issue(1)["id"]) == (1, 977)
 
 
+async def test_without_id_or_name_a_deletion_is_repeated_if_other_values_are_at_its_address(desk, tracker):
+    async with serving(desk) as agent:
+        tracker.set(read_result='{"rows": 12, "columns": 3}', keeps_deleted=True)
+        first = await agent.run(*DELETE)
+        assert (await agent.propose(*DELETE))["command_id"] == first["command_id"]
+        tracker.set(read_result='{"rows": 40, "columns": 2}')
+        assert (await agent.propose(*DELETE))["state"] == "AWAITING_APPROVAL"
+
+
 async def test_without_ids_a_deletion_is_repeated_only_if_the_object_was_gone_or_has_another_name(desk, tracker):
     async with serving(desk) as agent:
         tracker.set(read_result='{"title": "Login fails", "state": "open"}', keeps_deleted=True)
