@@ -89,15 +89,17 @@ async def verify_article_approval(leased: LeasedSaga) -> tuple[str | None, Guard
         return None, None
     if await _coverage_problem(leased, evidence, approval) is not None:
         return None, None
-    return approval.approval_id, partial(_recheck_before_sending, catalog, evidence, approval)
+    # A harmless write that may have arrived cannot be cancelled, and only another attempt ends it.
+    is_resend = evidence.step.is_harmless and bool(leased.saga.attempts)
+    return approval.approval_id, partial(_recheck_before_sending, catalog, evidence, approval, is_resend)
 
 
 def _recheck_before_sending(
-    catalog: Catalog, evidence: _Evidence, approval: Approval, conn: Connection, unit: CommitUnit
+    catalog: Catalog, evidence: _Evidence, approval: Approval, is_resend: bool, conn: Connection, unit: CommitUnit
 ) -> None:
     if unit.fence is not None and unit.fence.approval_id != approval.approval_id:
         return  # compensations, writes after the step's own pivot and those that a person approved go on
-    why = lapse_reason(conn, catalog, evidence.article, evidence.listed)
+    why = None if is_resend else lapse_reason(conn, catalog, evidence.article, evidence.listed)
     if why or is_withdrawn(conn, approval):
         raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, (why or "taken_back",))
 

@@ -3,6 +3,7 @@
 import pytest
 
 from execution.simulation.bench import SimulationDatabase
+from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._plans import PlanSchedule
 from execution.simulation.intents.orders import OrderWorld
@@ -76,6 +77,10 @@ def test_simulated_steps_after_an_article_send_only_what_was_signed():
     assert report.failed == []
     laws = (Invariant.PLAN_IS_SIGNED, Invariant.STOPS_HOLD, Invariant.NOTHING_LOST)
     assert min(report.kills, *(report.checked[law] for law in laws)) > 0
+
+
+def test_a_harmless_step_whose_response_was_lost_ends_after_a_withdrawal():
+    assert AddedStepWorld.schedule(SimulationDatabase(), 284).run().violations == ()
 
 
 def test_a_simulated_webhook_hears_every_outcome():

@@ -237,7 +237,8 @@ class AddedStepSchedule(WatchedSchedule):
         self._check_invariant(Invariant.STOPS_HOLD, not self._stop, f"{link.name} was sent despite {self._stop}")
         withdrawal = before.get(self._withdrawal_id)
         is_withdrawn = withdrawal is not None and withdrawal.root.state is State.SUCCESS
-        is_outdated = is_withdrawn and link.command_id == self._article_id
+        is_harmless_resend = link.name == "announce" and len(saga.attempts) > 1
+        is_outdated = is_withdrawn and link.command_id == self._article_id and not is_harmless_resend
         self._check_invariant(Invariant.STOPS_HOLD, not is_outdated, f"{link.name} was sent after the withdrawal")
 
     def _on_send(self, ctx: AnyContext, digest: str) -> None:
