@@ -14,8 +14,16 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "adapters.mail": ("ssl:",),
     "adapters.upstream.mcp_client": ("server.intents.declared.http_client:SystemCredentials",),
-    "execution.api.calls": ("execution.core.request:measured_deadline_s", "execution.core.request:readings_before"),
-    "execution.engine.rule_approval": ("execution.core._calls.tools:intent_name",),
+    "execution.api.calls": (
+        "execution.core._calls.check_fields:CONTEXT_FIELD",
+        "execution.core.request:measured_deadline_s",
+        "execution.core.request:readings_before",
+    ),
+    "execution.api.compiler": ("execution.core._calls.check_fields:BATCHES_FIELD",),
+    "execution.engine.rule_approval": (
+        "execution.core._calls.check_fields:WARNING_FIELD",
+        "execution.core._calls.tools:intent_name",
+    ),
     "execution.sagas.publishing._site.verification": (
         "execution.text.html_tokens:HtmlTag",
         "execution.text.html_tokens:tokenize_html",
@@ -336,4 +344,5 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.cli._run.renewal": ("capabilities.keyfile:PRIVATE_MODE", "capabilities.keyfile:replace_file"),
     "server.cli._run.up": ("remit._compat.serving:check_rule_options",),
     "server.transport.stdio_proxy": ("contextlib:suppress", "server.agent_api.tools:QUERY"),
+    "server.doctor.support_bundle": ("execution.core._calls.check_fields:DIFF_FIELD as DIFF",),
 }
