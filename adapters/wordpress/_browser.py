@@ -20,7 +20,7 @@ from adapters.wordpress._parts import WordPressParts
 from adapters.wordpress._printed_search import search_fields_as_printed
 from adapters.wordpress._read_cache import Keep
 from adapters.wordpress._save_filter import removed_by_account
-from adapters.wordpress._search_fields import LISTED_FIELDS, UNKNOWN, parse_search_settings, search_summary
+from adapters.wordpress._search_fields import LISTED_FIELDS, UNKNOWN_VALUE, parse_search_settings, search_summary
 from adapters.wordpress._structure import WordPressStructure
 from adapters.wordpress._type_access import TYPE_ROLE_ADVICE
 from adapters.wordpress.posts import marked_object, parse_post
@@ -82,7 +82,7 @@ _SEARCH_FIELDS_HIDDEN: Final = (
     "Remit's WordPress plugin."
 )
 _SEARCH_FIELDS_UNKNOWN: Final = (
-    f'"{UNKNOWN}" means that the theme or a plugin may print a value. Read the post to see what its page has.'
+    f'"{UNKNOWN_VALUE}" means that the theme or a plugin may print a value. Read the post to see what its page has.'
 )
 _CLASSIC_THEME: Final = "Widgets and menus, because Remit's WordPress account lacks edit_theme_options."
 _HOST_FIRST: Final = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?/")
@@ -176,7 +176,7 @@ class WordPressBrowser:
         notes = []
         if not all("index" in post.get("seo", ()) for post in posts):
             notes.append(_SEARCH_FIELDS_HIDDEN)
-        if any(UNKNOWN in (post.get("meta_description"), *post.get("seo", {}).values()) for post in posts):
+        if any(UNKNOWN_VALUE in (post.get("meta_description"), *post.get("seo", {}).values()) for post in posts):
             notes.append(_SEARCH_FIELDS_UNKNOWN)
         limit = {"not_listed": " ".join(notes)} if notes else {}
         return {"posts": posts, "more": len(rows) > end} | limit | self._account_limit

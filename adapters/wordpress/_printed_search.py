@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from adapters.wordpress._read_cache import Keep
-from adapters.wordpress._search_fields import UNKNOWN, parse_search_settings, search_summary, unknown_fields
+from adapters.wordpress._search_fields import UNKNOWN_VALUE, parse_search_settings, search_summary, unknown_fields
 from adapters.wordpress._search_reads import printed_result
 from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import WordPressReader
@@ -34,7 +34,7 @@ async def search_fields_as_printed(read: WordPressReader, public: PublicSite, ro
     head = await _public_head(read, public, row)
     if head is None:
         unknown = unknown_fields(settings) if DESCRIPTION in settings.stored else [DESCRIPTION]
-        return _as_printed(settings, dict.fromkeys(unknown, UNKNOWN))
+        return _as_printed(settings, dict.fromkeys(unknown, UNKNOWN_VALUE))
     foreign = foreign_values(settings, head, title_text(row["title"]["raw"]), (row["link"],))
     if not foreign:
         return {}

@@ -38,7 +38,7 @@ from execution.ports._search import (
 
 FIELD: Final = "remit_seo"
 YOAST_HEAD: Final = "yoast_head_json"
-UNKNOWN: Final = "unknown"
+UNKNOWN_VALUE: Final = "unknown"
 """Stands for a value that is empty in Remit's storage, on a site where the theme or a plugin may print one."""
 _OWN_DESCRIPTION: Final = "_remit_description"
 _MEMBERS: Final = {
@@ -191,7 +191,7 @@ def with_search_fields(body: dict[str, Any], values: Mapping[str, Any]) -> dict[
 
 def search_summary(settings: SearchSettings, printed: SearchResult | None) -> dict[str, Any]:
     """Describe a post without its page. `search_result` has what the site prints for fields that cannot be read."""
-    values = dict(settings.stored) | dict.fromkeys(unknown_fields(settings), UNKNOWN)
+    values = dict(settings.stored) | dict.fromkeys(unknown_fields(settings), UNKNOWN_VALUE)
     summary = {name: value for name, value in values.items() if name == DESCRIPTION}
     if seo := readable_seo(values):
         summary["seo"] = seo
