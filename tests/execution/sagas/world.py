@@ -136,6 +136,7 @@ class Site:
     bounds: Bounds = BOUNDS
     key_strategy: str = "slug"
     structure: None = None
+    terms: None = None
     written: Mapping[str, str] = field(default_factory=dict)
 
     def _request(self, name: str, **given: Any) -> Request:
