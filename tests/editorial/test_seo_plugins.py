@@ -170,8 +170,8 @@ async def test_a_refresh_shows_the_share_card_and_can_reset_it(real_room, wordpr
         assert (head.card["description"], head.card.get("image") == first["image"]) == ("Now $12.", False)
         assert subject["search"]["card"]["after"] == head.card | {"image": None}
 
-        _, _, head = await verified(room, await room.propose(undo=done["command_id"]))
-        assert head.card == kept
+        _, undone, head = await verified(room, await room.propose(undo=done["command_id"]))
+        assert (head.card, "seo.social" in warnings_of(undone)) == (kept, False)
 
 
 async def test_a_whole_article_resets_the_card_and_a_new_picture_alone_shows_it(real_room, wordpress):

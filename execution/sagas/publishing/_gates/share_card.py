@@ -47,7 +47,8 @@ class ShareCardChange:
         if not (self._changes("title") or self.writes_description or self.writes_image):
             return
         if SOCIAL in self.settings.stored:
-            if kept := list(self._own_values()):
+            is_written = self.social != self.settings.stored[SOCIAL]  # an undo puts the earlier card back
+            if not is_written and (kept := list(self._own_values())):
                 yield (
                     f"The post has its own share card, which keeps {', '.join(kept)}. "
                     f"To let the card follow the article, add {SOCIAL} to `clear`."
