@@ -278,7 +278,7 @@ async def test_overview_lists_items_that_need_attention(world, olivia, monkeypat
     monkeypatch.setattr("server.console._inbox.BATCH_MAX", 3)
     flooded = await olivia.get("/")
     assert "7 items need attention" in text(flooded)
-    assert ("and 4 more by agent:writer for blog" in text(flooded), text(flooded).count("left")) == (True, 3)
+    assert ("and 4 more by writer for blog" in text(flooded), text(flooded).count("left")) == (True, 3)
     assert f"/approvals/{other}" in flooded.text, "one agent's flood does not hide another's proposal"
     rest = "/commands?state=AWAITING_APPROVAL&site=blog&agent=writer"
     assert rest in html.unescape(flooded.text)
