@@ -14,7 +14,7 @@ from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.by_list import find_keys, is_list, is_plural, match_list, member_key, widest_values
 from server.wrapping._pairing.matches import WHOLE_OBJECT, Match, identifies, match_read, object_nouns
 from server.wrapping._pairing.pair import Action, Pair
-from server.wrapping._pairing.parts import acts_on, changes_existing, changes_part, mentions
+from server.wrapping._pairing.parts import acts_on, changes_existing, changes_part, mentions, names_its_part
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import (
     ADDS,
@@ -137,7 +137,12 @@ def _in_list(write: Signature, read: Signature, tools: list[Signature]) -> _Cand
 def _changes_part_of_member(match: Match, nouns: Words, key: Argument, tools: list[Signature]) -> bool:
     """Whether it is like `remove_recipe_tag(recipe_id, tag)`. A bare `id` could be that of the part."""
     names_part = singulars(match.write.phrase.nouns)[-1] != nouns[-1]
-    return names_part and nouns[-1] in key.words and changes_existing(match, tools)
+    if not (names_part and changes_existing(match, tools)):
+        return False
+    if nouns[-1] in key.words:
+        return True
+    others = [each for each in match.unused if each is not key]
+    return key.words == ("id",) and names_its_part(match, others, tools)
 
 
 def _argument_words(write: Signature) -> set[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.by_list import is_list
 from server.wrapping._pairing.matches import Match, object_nouns
 from server.wrapping._pairing.signatures import Signature
@@ -99,26 +100,27 @@ def _has_ambiguous_key(match: Match, tools: list[Signature]) -> bool:
     own = object_nouns(match.write.phrase.nouns)
     if own[-1:] == match.nouns[-1:] or (match.write.selector and own[:1] == match.nouns[:1]):
         return False
-    if _locates_part_without_id(match, own, tools):
-        return False
-    # With an argument for the part, as in `remove_tag(id, tag)`, the ID can only be the object's.
-    named_parts = [each for each in match.unused if each.is_required and singulars(each.words) == own[-1:]]
-    return not named_parts or match.write.phrase.verb in UPDATES
+    return not names_its_part(match, match.unused, tools)
 
 
-def _locates_part_without_id(match: Match, own: Words, tools: list[Signature]) -> bool:
-    """Whether it is like `update_note_section(id, heading, text)`, on a server whose sections have no IDs.
+def names_its_part(match: Match, others: list[Argument], tools: list[Signature]) -> bool:
+    """Whether the other arguments say which part is meant, so that a bare ID can only be the object's."""
+    own = object_nouns(match.write.phrase.nouns)
+    required = [each for each in others if each.is_required]
+    has_argument_for_part = any(singulars(each.words) == own[-1:] for each in required)
+    if has_argument_for_part and match.write.phrase.verb not in UPDATES:  # as in `remove_tag(id, tag)`
+        return True
+    # In `update_note_section(id, heading, text)`, one argument says where and one says what.
+    return set(match.nouns) <= set(own) and len(required) >= 2 and not _may_have_id(own[-1:], match.write, tools)
 
-    One argument says where and one says what. If a section had an ID, another tool would create, list or take it.
-    """
-    part = own[-1:]
-    if not set(match.nouns) <= set(own) or sum(each.is_required for each in match.unused) < 2:
-        return False
+
+def _may_have_id(part: Words, write: Signature, tools: list[Signature]) -> bool:
+    """If such a part had an ID, another tool would create, list or take it."""
     for tool in tools:
         words = [*tool.phrase.nouns, *(word for each in tool.arguments for word in each.words)]
-        if tool.name != match.write.name and set(part) <= set(singulars(tuple(words))):
-            return False
-    return True
+        if tool.name != write.name and set(part) <= set(singulars(tuple(words))):
+            return True
+    return False
 
 
 def _has_own_id(match: Match, part: Words) -> bool:
