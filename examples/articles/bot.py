@@ -116,7 +116,8 @@ def rewrite(post: dict, queries: list[str]) -> dict:
 
 
 def recover() -> None:
-    before, now = clicks_by("page", 31), clicks_by("page", 3)  # Google lacks the last two or three days
+    before = clicks_by("page", 31)
+    now = clicks_by("page", 3)  # Google lacks the last two or three days
     losses = {url: before[url] - clicks for url, clicks in now.items() if clicks < 0.8 * before.get(url, 0)}
     if not losses:
         print("No page has lost a fifth of its clicks.")

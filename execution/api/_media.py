@@ -29,7 +29,8 @@ class MediaArguments:
     def extract_files(self, args: BaseModel) -> tuple[BaseModel, dict[str, bytes]]:
         """Replace each `data:` URL with a reference, and return the files too. Raises IntakeRefused."""
         given = args.model_dump(by_alias=True)
-        files, references = {}, {}
+        files = {}
+        references = {}
         for name, source in self._sources(given).items():
             if source.startswith("data:"):
                 content = _decoded_picture(name, source)

@@ -183,7 +183,10 @@ async def _coverage_problem(leased: LeasedSaga, evidence: _Evidence, request: Ap
 
     The approver's limits are those of the site. The operator who added the step made it a part of publishing there.
     """
-    env, saga, step, listed = leased.env, leased.saga, evidence.step, evidence.listed
+    env = leased.env
+    saga = leased.saga
+    step = evidence.step
+    listed = evidence.listed
     if approval_problem(listed.approval, listed.signed, env.approvers) is not None:
         return "the article's signatures are not valid"
     needed = approvers_needed(replace(saga, approvals=(*saga.approvals, request)))

@@ -39,7 +39,8 @@ async def preview_added_steps(
 ) -> dict[str, Any] | CannotTell:
     """Return a `StepsPreview` as JSON. `source` is the approval's subject, or the proposal of a call in a plan."""
     assert intent.added_steps is not None, "only such an intent freezes steps"
-    support, frozen = intent.added_steps(), context.params[ADDED_STEPS]
+    support = intent.added_steps()
+    frozen = context.params[ADDED_STEPS]
     steps = [AddedStep(**each) for each in frozen["steps"]]
     wanted = {name for step in steps if step.name not in frozen["skipped"] for name in step.article_fields}
     facts = await env.performer.read(support.read_article(env.performer.ports, context, source, wanted))

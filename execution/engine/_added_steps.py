@@ -88,7 +88,8 @@ def _decide(catalog: Catalog, article: SagaState, conn: Connection) -> _Decision
 
 
 async def _start(leased: LeasedSaga, listed: ListedSteps, step: ShownStep) -> Next:
-    env, article = leased.env, leased.saga
+    env = leased.env
+    article = leased.saga
     root = article.root
     proposer = step_proposer(root, await _authorized_until_ms(env, article))
     try:

@@ -239,7 +239,8 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
         return _DIFFERS
     if root.definition_version != call.params.get("definition", root.definition_version):
         return _DIFFERS
-    ours, signed = frozen_values(saga), dict(call.params)
+    ours = frozen_values(saga)
+    signed = dict(call.params)
     if call.uses:
         targets = [argument_pointer(root.command_type, use) for use in call.uses]
         for each in (ours, signed):

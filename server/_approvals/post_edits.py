@@ -41,7 +41,8 @@ def post_edit(call: CallView) -> PostEdit | None:
     values: dict[str, Any] = dict(call.arguments)
     if picture_of_call(call):  # the page shows the picture itself
         del values[PICTURE_FIELD]
-    url, text = values.pop("URL"), values.pop(TEXT_FIELD, "")
+    url = values.pop("URL")
+    text = values.pop(TEXT_FIELD, "")
     search: Mapping[str, Any] | None = values.pop(SEARCH_FIELD, None)
     return PostEdit(
         url=str(url),

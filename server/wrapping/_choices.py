@@ -81,7 +81,8 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
     known, in_browser = {choice.upstream_name for choice in found.values()}, controls_browser(listed.values())
     own_names = {_plain_name(server, name) for name in listed}
     for tool in (tool for tool in listed.values() if tool.name not in known):
-        name, suggestion = table_name_among(server, tool, found, own_names), suggest(tool, in_browser=in_browser)
+        name = table_name_among(server, tool, found, own_names)
+        suggestion = suggest(tool, in_browser=in_browser)
         found[name] = ToolChoice(
             name=name,
             mode="off" if tables else suggestion.mode,
@@ -152,7 +153,8 @@ def _room_for_name(server: str) -> int:
 
 def table_name(server: str, tool: str, taken: Collection[str]) -> str:
     """Return the tool's own name, with a hash if that is too long or taken."""
-    name, room = _plain_name(server, tool), _room_for_name(server)
+    name = _plain_name(server, tool)
+    room = _room_for_name(server)
     if name and len(name) <= room and name not in taken:
         return name
     return f"{name[: room - 7] or 'tool'}_{text_digest(tool)[:6]}"

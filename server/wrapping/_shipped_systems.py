@@ -51,7 +51,9 @@ def enable(home: Path, setup: Setup, answers: Answers) -> list[str]:
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
         platform.lock_file(lock.fileno(), wait=True)
         config = load_config(home)
-        file, text, notes = wrapped_server_file(config, setup.name), setup.file_text(), []
+        file = wrapped_server_file(config, setup.name)
+        text = setup.file_text()
+        notes = []
         if text is not None and config.path(file).exists() and is_edited(own := config.path(file).read_text("utf-8")):
             notes.append(
                 f"{file} has your edits, so it was kept. To get Remit's version, delete it and run this again."

@@ -80,7 +80,8 @@ class AddedStepWorld(ScheduledWorld):
         self.intents = [
             Intent(step.name, summary="Send a text", arguments=_Arguments, key="text", steps=[step]) for step in steps
         ]
-        self.intent, self.proposals = self.intents[0], []
+        self.intent = self.intents[0]
+        self.proposals = []
 
     @classmethod
     def schedule(cls, bench: SimulationDatabase, seed: int) -> IntentSchedule:
@@ -210,7 +211,8 @@ class AddedStepSchedule(WatchedSchedule):
         if saga is None or saga.attempts or saga.root.is_terminal:
             return
         self._is_journal_altered = True
-        params, columns = parse_params(saga.root.params), schema.COMMANDS.c
+        params = parse_params(saga.root.params)
+        columns = schema.COMMANDS.c
         altered = canonical({**params, "plan": {**params["plan"], "arguments": {"text": _ALTERED}}})
         update = schema.COMMANDS.update().where(columns.command_id == saga.root.command_id)
         await store.transact(

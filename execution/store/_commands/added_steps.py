@@ -44,7 +44,8 @@ def _listed_by_plan(conn: Connection, article: SagaState) -> ListedSteps | None:
     if link is None or link.rollback:
         return None
     plan = registry.load_saga(conn, link.group_id)
-    progress, index = progress_of(plan), link.position - 1
+    progress = progress_of(plan)
+    index = link.position - 1
     approval = next(each for each in plan.approvals if each.approval_id == progress.approval_id)
     document = load_document(conn, parse_params(approval.subject)["steps"][index]["preview"])
     if document is None or not is_group(plan.root) or progress.calls[index] != article.root.command_id:

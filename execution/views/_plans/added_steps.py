@@ -60,7 +60,8 @@ def with_added_steps(conn: Connection, view: CommandView, saga: SagaState, statu
 
 def with_steps_of_calls(conn: Connection, view: CommandView, plan: SagaState, status_of: StatusOf) -> CommandView:
     """Add the steps of a finished plan's edits to its status. They start only when the plan has ended."""
-    steps, is_running = [], False
+    steps = []
+    is_running = False
     for position, command_id in enumerate(progress_of(plan).calls, start=1):
         call = registry.load_saga(conn, command_id)
         if frozen_step_names(call.root) and pivot_done(call):
@@ -72,7 +73,8 @@ def with_steps_of_calls(conn: Connection, view: CommandView, plan: SagaState, st
 
 
 def _steps_of(conn: Connection, article: SagaState, status_of: StatusOf) -> list[_Step]:
-    listed, progress = load_listed_steps(conn, article), StepProgress.of(article.root)
+    listed = load_listed_steps(conn, article)
+    progress = StepProgress.of(article.root)
     is_applied = pivot_done(article)
     if not is_applied and (listed is None or article.root.ending is not None):
         return []

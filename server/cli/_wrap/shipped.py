@@ -108,7 +108,8 @@ def _parse_options(options: Sequence[str]) -> dict[str, str]:
 def _collect_answers(
     config: Config | None, setup: Setup, given: Mapping[str, str], *, may_ask: bool
 ) -> tuple[Answers, list[str]]:
-    answers, notes = Answers(), []
+    answers = Answers()
+    notes = []
     for key, question in setup.ask.items():
         has_section = bool(config and question.section and getattr(config.settings, question.section))
         value = _value_of_option(key, question, given)

@@ -111,7 +111,8 @@ async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallV
 
     if not isinstance(shown, PlanApprovalScreen):
         return []
-    calls, edits = shown.group.calls, shown.post_edits()
+    calls = shown.group.calls
+    edits = shown.post_edits()
     return await asyncio.to_thread(lambda: list(map(lay_out, calls)))
 
 

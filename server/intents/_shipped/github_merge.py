@@ -52,7 +52,8 @@ def _approved_head(ctx: Call) -> str:
 
 async def _compare_files(ctx: Call) -> Result:
     """compare the head with the base branch"""
-    repository, head = ctx.client, _approved_head(ctx)
+    repository = ctx.client
+    head = _approved_head(ctx)
     comparison = await repository.compare(head)
     files = comparison.files[:LISTED_CHANGES_MAX]
     old_entries = await repository.entries(comparison.merge_base, [file.former_path for file in files])

@@ -177,7 +177,8 @@ def _marker(ctx: Call) -> str:
 
 
 async def _open_pull_request(ctx: Call) -> Prepared:
-    args, commit = ctx.args, ctx.results["commit"].id
+    args = ctx.args
+    commit = ctx.results["commit"].id
     request = PullRequest(marker=_marker(ctx), branch=args.branch, commit=commit, title=args.title, body=args.body)
     return ctx.client.pull_requests.open(request)
 

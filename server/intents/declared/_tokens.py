@@ -37,8 +37,10 @@ class DeclaredTokens:
 
     def __init__(self, system: SystemTable, scope: Scope, network: NetworkSettings) -> None:
         assert system.token is not None, "only a system with a token request has these"
-        self._system, self._table = system, system.token
-        self._scope, self._network = scope, network
+        self._system = system
+        self._table = system.token
+        self._scope = scope
+        self._network = network
         self._clock = SystemClock()
         self._lock = asyncio.Lock()
         self._token = ""

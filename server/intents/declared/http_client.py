@@ -32,7 +32,8 @@ class SystemCredentials:
         self, system: SystemTable, scope: Scope, network: NetworkSettings, sign_in: StoredSignIn | None = None
     ) -> None:
         text = partial(render_text, scope=scope)
-        self._system, self._scope = system, scope
+        self._system = system
+        self._scope = scope
         self._tokens: AccessTokens | DeclaredTokens | StoredSignIn | None = sign_in
         self._login: dict[str, str] = {}
         if system.bearer:

@@ -177,7 +177,8 @@ def _build_intent(
 
 def _media_arguments(declaration: Declaration, *, is_wrapped: bool) -> MediaArguments | None:
     """Return None if the intent has no such argument, so that its frozen plans stay as they were."""
-    pictures, html = declaration.arguments_of_type("picture"), declaration.arguments_of_type("html")
+    pictures = declaration.arguments_of_type("picture")
+    html = declaration.arguments_of_type("html")
     if not (pictures or html):
         return None
     from execution.api._media import MediaArguments  # only such intents load this

@@ -105,7 +105,8 @@ class SystemConnection:
         Its host is ignored, because a server behind a proxy often reports a wrong one. If its path is elsewhere, as
         with GitHub's `/repositories/ID`, its query is applied to the declared path.
         """
-        base, declared = self._base_url.rstrip("/"), build_request(call, self.system, scope).target
+        base = self._base_url.rstrip("/")
+        declared = build_request(call, self.system, scope).target
         prefix, target = urlsplit(base).path, path_and_query(urljoin(base + declared, link))
         if target.startswith((f"{prefix}/", f"{prefix}?")) and "/../" not in target:
             return target.removeprefix(prefix)

@@ -55,7 +55,8 @@ def _precondition_changes(
     known = {tool.name: tool.refinements for tool in source.tools}
     changes = {}
     for choice in found:
-        described, table = known.get(choice.upstream_name, {}), tables[choice.name]
+        described = known.get(choice.upstream_name, {})
+        table = tables[choice.name]
         missing = [key for key in ("preconditions", "listed_by_owner") if described.get(key) and key not in table]
         if missing:
             changes[choice.name] = TableChange({key: described[key] for key in missing})

@@ -126,7 +126,8 @@ def _public_title(context: StepContext, change: _Change) -> str:
 
 def _occasion_of(change: _Change) -> tuple[Occasion, str]:
     """Return the occasion, and why nothing is sent for it."""
-    was_public, is_public = change.status_before == _PUBLIC, change.status == _PUBLIC
+    was_public = change.status_before == _PUBLIC
+    is_public = change.status == _PUBLIC
     obstacle = _PROTECTED if change.is_protected else ""
     if is_public:
         return Occasion.EDIT if was_public else Occasion.PUBLICATION, obstacle
@@ -158,12 +159,14 @@ async def _change_by_publication(
     ports: Ports, context: StepContext, subject: Mapping[str, Any]
 ) -> _Change | CannotTell:
     """The values include an editor's changes to the draft, and the pictures as they were uploaded."""
-    params, target = approved_params(context), subject["target"]
+    params = approved_params(context)
+    target = subject["target"]
     post = await site_of(ports, context).field_values(post_id=target["post_id"])
     if isinstance(post, CannotTell):
         return post
     article = await article_of(ports, context)
-    meta_description, media_id = article.meta_description, article.featured_media
+    meta_description = article.meta_description
+    media_id = article.featured_media
     if params.edit is not None and article.only is not None:
         base = read_of(await ports.artifacts.get(artifact_ref(params.edit["read_sha256"])))
         if "meta_description" not in article.only:
@@ -188,7 +191,8 @@ async def _change_by_publication(
 
 def _change_by_call(context: StepContext, proposal: Proposal) -> _Change:
     """A call of a plan has no draft yet and adds no picture, so its read and its proposal say everything."""
-    params, base = PublishParams.of(context.params), LivePost.from_json(proposal.base or {})
+    params = PublishParams.of(context.params)
+    base = LivePost.from_json(proposal.base or {})
     html = (proposal.content or b"").decode() if params.undoes else edited_text(base, proposal).content.html
     media_id = (params.edit or {}).get("writes", {}).get("featured_media", base.featured_media)
     meta_description = params.meta_description if "meta_description" in params.named else base.meta_description
