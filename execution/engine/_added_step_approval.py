@@ -66,10 +66,14 @@ async def approve_by_article(
         return found, lapse_reason(conn, leased.env.catalog, found.article, found.listed) if found else None
 
     evidence, lapse = await leased.env.store.hot(read_journal)
-    if lapse is not None:
+    # A write that may have arrived cannot be cancelled. Only a resend settles it, and a person must approve that.
+    may_have_arrived = any(leased.saga.open_attempts(row.command_id) for row in leased.saga.members)
+    if lapse is not None and not may_have_arrived:
         return await leased.commit(partial(_cancel, lapse))
     why: str | None = _DIFFERS
-    if evidence is not None:
+    if lapse is not None:
+        why = f"{lapse}, and an earlier request may have arrived"
+    elif evidence is not None:
         why = await _coverage_problem(leased, evidence, request) or _reason_to_ask_again(leased, evidence)
         if why is None:
             return await leased.commit(partial(_approve, evidence.listed.approval, request, record))

@@ -14,7 +14,7 @@ from tests.e2e.real import fresh_name
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor, text
-from tests.support.added_steps import TOKEN, chain_at, states
+from tests.support.added_steps import COPY, TOKEN, chain_at, states
 from tests.support.wordpress.editing import MARCH, TYPO
 
 
@@ -195,6 +195,28 @@ async def test_a_step_that_is_retried_after_a_withdrawal_is_cancelled(chain):
     assert (view.ending, view.nested_sagas[0].error_code) == ("completed_with_gaps", "article_changed")
     assert "Step stopped: mastodon." in view.say_to_user
     assert chain.social.posted == []
+
+
+async def test_resending_a_lost_step_after_a_withdrawal_needs_its_own_approval(chain):
+    keyed = COPY + 'idempotency_header = "Idempotency-Key"\n'
+    await chain.restart(chain.copy("keyed", '{ title = "${article.title}" }', keyed))
+    chain.social.lose_next_response()
+    for _ in range(100):  # no resend may succeed before the withdrawal
+        chain.social.fail_next(503)
+    proposed = await chain.article("fair")
+    await chain.sign(proposed)
+    await chain.until(proposed, lambda view: view.live and chain.social.posted)
+    await chain.run(await chain.edit(f"{chain.room.site.url}/fair/", unpublish=True))
+    chain.social.recover()
+
+    view = await chain.until(proposed, lambda view: view.nested_sagas[0].state == "AWAITING_APPROVAL")
+    assert ("an earlier request may have arrived" in view.warnings[0], len(chain.social.posted)) == (True, 1)
+    status = await chain.room.query(command_id=proposed["command_id"])
+    step = await chain.room.query(command_id=status["nested_sagas"][0]["resource_id"])
+    await chain.sign(step)
+    view = await chain.until(proposed, lambda view: view.done)
+    assert view.nested_sagas[0].state == "SUCCESS"
+    assert len({each.headers["idempotency-key"] for each in chain.social.requests}) == 1
 
 
 PYTHON = """

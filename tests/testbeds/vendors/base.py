@@ -52,6 +52,10 @@ class Vendor:
         """Refuse the next request that is not a GET."""
         self._faults.append(lambda request: (status, body or {}, headers or {}))
 
+    def recover(self):
+        """Drop the failures that are still to come."""
+        self._faults.clear()
+
     def lose_next_response(self):
         """Apply the next request that is not a GET, and close its connection without a response."""
 
