@@ -1,4 +1,7 @@
-"""One zone of Cloudflare's API, version 4: DNS records, settings and purges. Written from its API reference."""
+"""One zone of Cloudflare's API, version 4: DNS records, settings and purges.
+
+Its DNS records follow the API reference. The rest, and its error codes, were not checked against that.
+"""
 
 import ipaddress
 import itertools

@@ -1,4 +1,7 @@
-"""A mock of Google's token endpoint, Search Console and the GA4 Data API, written from their documentation."""
+"""A mock of Google's token endpoint, Search Console and the GA4 Data API.
+
+Only Search Console was checked against its documentation.
+"""
 
 import json
 import re

@@ -1,5 +1,6 @@
 """A mock of the WeChat Official Account API, written from its documentation: tokens, pictures, drafts and publishing.
 
+Some limits and error codes were not checked against that documentation.
 Every error comes with HTTP 200. A JSON escape in a draft is stored as it was sent, as users of the API report.
 """
 
