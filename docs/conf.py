@@ -1,5 +1,6 @@
 """Sphinx settings for the manual. Build it with `make docs`."""
 
+import json
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,14 +34,30 @@ def _link_changelog(app: Sphinx, page: str, source: list[str]) -> None:
     source[0] = source[0].replace("../CHANGELOG.md)", "changelog.md)")
 
 
-def _redirects(app: Sphinx) -> Iterator[tuple[str, dict[str, str], str]]:
-    """Yield a page at each former URL that leads to the present one."""
+def _moves(app: Sphinx) -> Iterator[tuple[str, str, str]]:
+    """Yield each former page, its section or "" for the whole page, and the present URL relative to that page."""
     for old, new in tomllib.loads(Path(app.srcdir, "redirects.toml").read_text("utf-8")).items():
-        former = old.removesuffix(".md")
+        former, _, section = old.partition(".md")
         present, _, fragment = new.partition(".md")
-        yield former, {"url": app.builder.get_relative_uri(former, present) + fragment}, "redirect.html"
+        yield former, section, app.builder.get_relative_uri(former, present) + fragment
+
+
+def _redirect_pages(app: Sphinx) -> Iterator[tuple[str, dict[str, str], str]]:
+    """Yield a page at each former URL that leads to the present one."""
+    for former, section, url in _moves(app):
+        if not section:
+            yield former, {"url": url}, "redirect.html"
+
+
+def _redirect_sections(app: Sphinx, page: str, *_: object) -> None:
+    """Lead a link to a section that has left this page to its present place. Only the browser sees a URL's fragment."""
+    moved = {section: url for former, section, url in _moves(app) if former == page and section}
+    if moved:
+        script = f"{{ const url = {json.dumps(moved)}[location.hash]; if (url) location.replace(url); }}"
+        app.add_js_file(None, body=script)
 
 
 def setup(app: Sphinx) -> None:
     app.connect("source-read", _link_changelog)
-    app.connect("html-collect-pages", _redirects)
+    app.connect("html-collect-pages", _redirect_pages)
+    app.connect("html-page-context", _redirect_sections)

@@ -93,7 +93,7 @@ async def test_a_bot_works_without_a_browser_for_its_owner_until_it_is_removed(t
 def test_the_guides_script_proposes_a_change_as_a_bot(team):
     desk, server = team
     bot = desk.remit("bot", "add", "nightly", "--owner", "ann", "--system", "shop", "--until", "90d").document
-    (script,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/access.md").read_text(), re.DOTALL)
+    (script,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/pipelines.md").read_text(), re.DOTALL)
     script = script.replace('"https://remit.example.org/mcp"', f'"{server.url}/mcp", "--ca", "{server.certificate}"')
     variables = {"PATH": str(Path(sys.executable).parent), "REMIT_BOT_KEY": bot["private_key"]}
     done = subprocess.run([sys.executable, "-c", script], env=variables, capture_output=True, text=True, timeout=120)

@@ -43,8 +43,13 @@ def test_each_page_that_a_release_names_exists_or_redirects(commit):
 
 
 def test_the_built_site_redirects_a_former_url(tmp_path):
-    (tmp_path / "index.md").write_text("# Manual\n\n## Outages\n")
-    (tmp_path / "redirects.toml").write_text('"guides/outages.md" = "index.md#outages"')
+    (tmp_path / "index.md").write_text("# Manual\n\n## Outages\n\n```{toctree}\nbots\n```\n")
+    (tmp_path / "bots.md").write_text("# Bots\n\n## Add a bot\n")
+    redirects = ['"guides/outages.md" = "index.md#outages"', '"index.md#ci-jobs" = "bots.md#add-a-bot"']
+    (tmp_path / "redirects.toml").write_text("\n".join(redirects))
     subprocess.run([sys.executable, "-m", "sphinx", "-qW", "-c", DOCS, tmp_path, tmp_path / "site"], check=True)
     page = (tmp_path / "site/guides/outages.html").read_text()
     assert re.findall(r'content="0; url=(.*?)"', page) == ["../index.html#outages"]
+    moved_section = '{"#ci-jobs": "bots.html#add-a-bot"}[location.hash]'
+    assert moved_section in (tmp_path / "site/index.html").read_text()
+    assert moved_section not in (tmp_path / "site/bots.html").read_text()
