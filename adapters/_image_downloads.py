@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urljoin, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.links import LookUp, resolve_host
 from adapters.transport.addresses import is_public, path_and_query
 from adapters.transport.http import MALFORMED, HttpSystem
@@ -73,7 +74,7 @@ class ImageDownloads:
         if not has_origin(url, self._allowed):
             addresses = await self._look_up(parts.hostname or "")
             if not addresses or not all(map(is_public, addresses)):
-                return NoReply(code="private_address")
+                return NoReply(code=ErrorCode.PRIVATE_ADDRESS)
             address = addresses[0]
         system = HttpSystem(
             f"{parts.scheme}://{parts.netloc}",
@@ -105,9 +106,9 @@ async def _get_at_address(system: HttpSystem, path: str) -> Reply | NoReply:
 
 
 def _download_error(code: str) -> DownloadFailed:
-    if code == "answer_too_large":
+    if code == ErrorCode.ANSWER_TOO_LARGE:
         return DownloadFailed(reason=f"it is larger than {IMAGE_BYTES_MAX // 2**20} MiB")
-    if code == "private_address":
+    if code == ErrorCode.PRIVATE_ADDRESS:
         return DownloadFailed(reason="its host has a private network address")
     return DownloadFailed(reason=f"the download failed ({code.replace('_', ' ')})", transient=True)
 

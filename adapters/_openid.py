@@ -15,6 +15,7 @@ from authlib.common.errors import AuthlibBaseError
 from authlib.integrations.base_client.errors import MismatchingIssuerError
 from authlib.integrations.starlette_client import OAuth, StarletteOAuth2App
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import NetworkSettings, is_certificate_error
 from adapters.upstream.mcp_http import outbound_transport, require_https
 
@@ -122,9 +123,9 @@ class OpenIdProvider:
                 require_https(str(self._metadata[name]))
             require_https(str(self._metadata.get("userinfo_endpoint", self.registration.issuer)))
         except KeyError as error:
-            raise ProviderError("invalid_response", f"its metadata has no {error}") from None
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, f"its metadata has no {error}") from None
         except ValueError as error:
-            raise ProviderError("invalid_response", str(error)) from None
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, str(error)) from None
         methods = self._metadata.get("token_endpoint_auth_methods_supported")
         if methods and "client_secret_basic" not in methods:
             self._client.client_kwargs["token_endpoint_auth_method"] = "client_secret_post"  # noqa: S105 (a method name)
@@ -144,14 +145,14 @@ class OpenIdProvider:
             await self._check_userinfo(after)
             return
         refusal = await self._refusal_of_invalid_code()
-        if refusal is None or refusal.code == "invalid_response" or not refusal.may_concern_account:
+        if refusal is None or refusal.code == ErrorCode.INVALID_RESPONSE or not refusal.may_concern_account:
             raise after
 
     async def _refusal_of_invalid_code(self) -> ProviderError | None:
         try:
             await self.exchange_code(_NOT_A_CREDENTIAL, "0" * 43)
         except ProviderError as error:
-            if error.code in (*_WRONG_CLIENT, "unreachable"):
+            if error.code in (*_WRONG_CLIENT, ErrorCode.UNREACHABLE):
                 raise
             if error.status == HTTPStatus.UNAUTHORIZED and error.code != "invalid_grant":
                 raise ProviderError("invalid_client", f"it refused the client ID or secret ({error})") from None
@@ -200,7 +201,7 @@ class OpenIdProvider:
     async def account(self, tokens: Tokens, groups_claim: str, *, nonce: str | None) -> Account:
         """Validate the ID token, and ask UserInfo for the claims that it lacks. `nonce` is None after a refresh."""
         if nonce is not None and not tokens.get("id_token"):
-            raise ProviderError("invalid_response", "it sent no ID token")
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, "it sent no ID token")
         async with self._request():
             claims = dict(await self._client.parse_id_token(tokens, nonce) or {})
             if groups_claim in claims.get("_claim_names", ()):
@@ -210,7 +211,7 @@ class OpenIdProvider:
                 more = await self._client.userinfo(token={**tokens, "userinfo": claims})
                 claims = {**more, **claims}
         if not _text(claims, "sub"):
-            raise ProviderError("invalid_response", "it did not name the account")
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, "it did not name the account")
         return Account(
             subject=claims["sub"],
             email=_text(claims, "email"),
@@ -246,13 +247,13 @@ class OpenIdProvider:
             raise ProviderError(str(error.error), printable(message), self._refusal_status()) from None
         except httpx2.HTTPStatusError as error:
             message = f"{error.request.url} returned HTTP {error.response.status_code}"
-            raise ProviderError("invalid_response", message, self._refusal_status()) from None
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, message, self._refusal_status()) from None
         except (httpx2.HTTPError, httpx2.StreamError, httpx2.InvalidURL, TimeoutError) as error:
             if is_certificate_error(error):
-                raise ProviderError("unreachable", "its TLS certificate is not trusted") from None
-            raise ProviderError("unreachable", f"it did not respond ({type(error).__name__})") from None
+                raise ProviderError(ErrorCode.UNREACHABLE, "its TLS certificate is not trusted") from None
+            raise ProviderError(ErrorCode.UNREACHABLE, f"it did not respond ({type(error).__name__})") from None
         except _MALFORMED:
-            raise ProviderError("invalid_response", "its response is not valid OpenID Connect") from None
+            raise ProviderError(ErrorCode.INVALID_RESPONSE, "its response is not valid OpenID Connect") from None
 
 
 def printable(message: str) -> str:

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply, UnreadableResponse, parse_object, text_field
 from execution.core.outcomes import FailureClass, Refused
 from execution.ports import WebhookEvent
@@ -84,7 +85,9 @@ def ntfy_body(event: WebhookEvent) -> dict[str, Any]:
 
 def ntfy_refusal(reply: Reply) -> Refused | None:
     """Recognize the JSON error with which ntfy declines a message."""
-    code = {400: "message_refused", 401: "not_authenticated", 403: "not_authenticated"}.get(reply.status)
+    code = {400: "message_refused", 401: ErrorCode.NOT_AUTHENTICATED, 403: ErrorCode.NOT_AUTHENTICATED}.get(
+        reply.status
+    )
     try:
         text_field(parse_object(reply.body), "error")
     except UnreadableResponse:
@@ -101,7 +104,7 @@ def slack_refusal(reply: Reply) -> Refused | None:
 
 def teams_refusal(reply: Reply) -> Refused | None:
     """Recognize the JSON error with which Power Automate declines to start a workflow."""
-    code = {400: "message_refused", 401: "not_authenticated", 404: "receiver_gone"}.get(reply.status)
+    code = {400: "message_refused", 401: ErrorCode.NOT_AUTHENTICATED, 404: "receiver_gone"}.get(reply.status)
     try:
         text_field(parse_object(reply.body), "error", "code")
     except UnreadableResponse:

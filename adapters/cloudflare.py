@@ -14,6 +14,7 @@ import json
 import re
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.public_pages import PublicPages
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
@@ -138,10 +139,10 @@ def _token_error_code(reply: Reply) -> str | None:
     try:
         envelope = parse_object(reply.body)
         if reply.status == 200 and envelope.get("success") is True:
-            return None if text_field(envelope, "result", "status") == "active" else "token_not_active"
+            return None if text_field(envelope, "result", "status") == "active" else ErrorCode.TOKEN_NOT_ACTIVE
         return _refusal_code(_error_codes(envelope)) if reply.status in (400, 401, 403) else f"http_{reply.status}"
     except UnreadableResponse:
-        return "unreadable_answer"
+        return ErrorCode.UNREADABLE_ANSWER
 
 
 def _diagnosis_for_error_code(code: str) -> Symptom:
@@ -150,7 +151,7 @@ def _diagnosis_for_error_code(code: str) -> Symptom:
         "For an account-owned token, also set account_id."
     )
     elsewhere = "Check that the Cloudflare API is reachable from this machine."
-    about_token = code in ("not_authenticated", "addresses_refused", "token_not_active")
+    about_token = code in (ErrorCode.NOT_AUTHENTICATED, ErrorCode.ADDRESSES_REFUSED, ErrorCode.TOKEN_NOT_ACTIVE)
     return Symptom(code=code, severity=Severity.PROBLEM, fix=replace if about_token else elsewhere)
 
 
@@ -169,7 +170,9 @@ def classify_purge_response(reply: Reply, addresses: int) -> WriteOutcome:
             receipt = Receipt(resource_id=_purge_id(envelope), data={"addresses": addresses, "purged_at": purged_at})
             return Landed(receipt=receipt)
         case False, _ if codes & _RATE_LIMITED:
-            return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=reply.retry_after_s)
+            return Refused(
+                failure=FailureClass.TRANSIENT, code=ErrorCode.RATE_LIMITED, retry_after_s=reply.retry_after_s
+            )
         case False, 400 | 401 | 403 | 404 | 405 if codes:
             return Refused(failure=FailureClass.PERMANENT, code=_refusal_code(codes))
         case _:
@@ -178,8 +181,8 @@ def classify_purge_response(reply: Reply, addresses: int) -> WriteOutcome:
 
 def _refusal_code(codes: frozenset[int]) -> str:
     if codes & _AUTHENTICATION:
-        return "not_authenticated"
-    return "zone_not_found" if codes & _NO_ROUTE else "addresses_refused"
+        return ErrorCode.NOT_AUTHENTICATED
+    return "zone_not_found" if codes & _NO_ROUTE else ErrorCode.ADDRESSES_REFUSED
 
 
 def _error_codes(envelope: JsonObject) -> frozenset[int]:

@@ -25,6 +25,7 @@ import re
 from typing import Final
 from urllib.parse import urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import (
@@ -125,10 +126,10 @@ class Healthchecks:
         elif any(sum(name in (row.get("id"), row.get("name")) for row in found) != 1 for name in self._channels):
             code = "unknown_channel"
         elif not found:
-            code = "no_channels"
+            code = ErrorCode.NO_CHANNELS
         else:
             return (Symptom(code="service_ready", detail="the API key works and the project has an alert channel"),)
-        severity = Severity.WARNING if code == "no_channels" else Severity.PROBLEM
+        severity = Severity.WARNING if code == ErrorCode.NO_CHANNELS else Severity.PROBLEM
         return (Symptom(code=code, severity=severity, fix=_FIXES.get(code, _UNREACHABLE)),)
 
     async def aclose(self) -> None:
@@ -153,7 +154,7 @@ class Healthchecks:
         try:
             return _lookup_result(own, check_fields(check))
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def report(self, report: PageReport) -> str | None:
         """Ping the check of each fetched article, then the shared check with the result of all others."""
@@ -165,7 +166,7 @@ class Healthchecks:
         shared = rows.get(report.shared_key) or await self._upsert_check(
             {"slug": report.shared_key, "name": report.shared_name[:NAME_CHARS_MAX], "tags": f"remit {SHARED_TAG}"}
         )
-        if shared == "no_more_checks" and own:  # the account is full, so one article's check does both jobs
+        if shared == ErrorCode.NO_MORE_CHECKS and own:  # the account is full, so one article's check does both jobs
             shared, own = rows[min(own)], own - {min(own)}
         if isinstance(shared, str):
             return shared
@@ -179,10 +180,10 @@ class Healthchecks:
     def _classify_registration(self, reply: Reply, key: str) -> WriteOutcome:
         """At the account's limit, retry once: the lookup before the retry then finds the shared check."""
         result = classify_upsert_response(reply, key)
-        full = isinstance(result, Refused) and result.code == "no_more_checks"
+        full = isinstance(result, Refused) and result.code == ErrorCode.NO_MORE_CHECKS
         if full and self._share and key not in self._over_limit:
             self._over_limit.add(key)
-            return Refused(failure=FailureClass.TRANSIENT, code="no_more_checks")
+            return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NO_MORE_CHECKS)
         return result
 
     async def _fetch_rows(
@@ -196,7 +197,7 @@ class Healthchecks:
         try:
             return _parse_rows(reply, name)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def _upsert_check(self, fields: JsonObject) -> JsonObject | str:
         """Upsert a check. Returns it as stored, or an error code."""
@@ -222,7 +223,7 @@ class Healthchecks:
         if isinstance(saved, str):
             return saved
         self._channels_set.add(slug)
-        return not_pinged or (None if saved.get("channels") else "no_channels")
+        return not_pinged or (None if saved.get("channels") else ErrorCode.NO_CHANNELS)
 
     async def _send_ping(self, url: str, failure: str) -> str | None:
         """Pings may go to another host than the API, so they do not carry the API key."""
@@ -263,9 +264,9 @@ def classify_upsert_response(reply: Reply, key: str) -> WriteOutcome:
                 return Lost(code="another_check")
             return Landed(receipt=_check_receipt(stored))
         case 403 if not reply.body:
-            return Refused(failure=FailureClass.PERMANENT, code="no_more_checks")
+            return Refused(failure=FailureClass.PERMANENT, code=ErrorCode.NO_MORE_CHECKS)
         case 400 | 401 if _has_error_body(reply):
-            code = "not_authenticated" if reply.status == 401 else "check_refused"
+            code = ErrorCode.NOT_AUTHENTICATED if reply.status == 401 else "check_refused"
             return Refused(failure=FailureClass.PERMANENT, code=code)
         case _:
             return classify_undocumented(reply)
@@ -275,7 +276,7 @@ def _error_code(reply: Reply) -> str | None:
     """Return an error code unless the status is 200."""
     if reply.status == 200:
         return None
-    return "not_authorised" if reply.status in (401, 403) else f"http_{reply.status}"
+    return ErrorCode.NOT_AUTHORISED if reply.status in (401, 403) else f"http_{reply.status}"
 
 
 def _has_error_body(reply: Reply) -> bool:

@@ -34,6 +34,7 @@ from aiosmtplib import (
     SMTPResponseException,
 )
 
+from _remit.error_codes import ErrorCode
 from _remit.tls import client_tls_context
 from adapters.oauth import AccessTokens
 from adapters.transport.network import is_certificate_error
@@ -203,7 +204,7 @@ async def _log_in(client: aiosmtplib.SMTP, login: SmtpLogin, token: str | None) 
 def _classify_connect_error(error: Exception) -> WriteOutcome:
     match error:
         case aiosmtplib.SMTPAuthenticationError():
-            return _classify_smtp_error(error, "not_authenticated")
+            return _classify_smtp_error(error, ErrorCode.NOT_AUTHENTICATED)
         case _OAuthRequired():
             return Refused(failure=FailureClass.PERMANENT, code="oauth_required")
         case aiosmtplib.SMTPNotSupported():
@@ -211,7 +212,7 @@ def _classify_connect_error(error: Exception) -> WriteOutcome:
         case aiosmtplib.SMTPHeloError():
             return Unsent(code="ehlo_refused")
         case _:
-            return Unsent(code="certificate_invalid" if is_certificate_error(error) else "connect_failed")
+            return Unsent(code=ErrorCode.CERTIFICATE_INVALID if is_certificate_error(error) else "connect_failed")
 
 
 class SmtpWrite:
@@ -245,7 +246,7 @@ class SmtpWrite:
     async def send(self, deadline_s: float) -> WriteOutcome:
         client, progress = self._client, _SendProgress()
         if client is None:
-            return Unsent(code="no_connection")
+            return Unsent(code=ErrorCode.NO_CONNECTION)
         try:
             async with asyncio.timeout(deadline_s):
                 answer = await self._run_smtp_transaction(client, progress)
@@ -282,7 +283,7 @@ class SmtpWrite:
                 await client.rcpt(recipient, encoding="utf-8")
             except SMTPRecipientRefused as error:
                 if not 500 <= error.code <= 599:
-                    return _classify_smtp_error(error, "recipient_deferred")
+                    return _classify_smtp_error(error, ErrorCode.RECIPIENT_DEFERRED)
                 reason = _response_text(error)
                 refused.append(recipient)
         if len(refused) == len(self._recipients):

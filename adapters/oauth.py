@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Final
 from urllib.parse import quote_plus, urlencode, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
@@ -64,7 +65,7 @@ class AccessTokens:
             )
             result = await send_unjournaled(request, DEADLINE_S)
             if not isinstance(result, Landed):
-                return Unsent(code=result.code if result.code == "not_authenticated" else "oauth_unavailable")
+                return Unsent(code=result.code if result.code == ErrorCode.NOT_AUTHENTICATED else "oauth_unavailable")
         return self._token
 
     def discard(self) -> None:
@@ -73,7 +74,7 @@ class AccessTokens:
 
     def _store_token_from_reply(self, reply: Reply) -> WriteOutcome:
         if reply.status != 200:
-            return Unsent(code="not_authenticated" if reply.status in (400, 401) else f"http_{reply.status}")
+            return Unsent(code=ErrorCode.NOT_AUTHENTICATED if reply.status in (400, 401) else f"http_{reply.status}")
         granted = parse_object(reply.body)
         self._token = text_field(granted, "access_token")
         self._renew_at_s = self._now() + token_lifetime_s(granted.get("expires_in"))

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urljoin
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import MALFORMED, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
@@ -53,7 +54,7 @@ class PageStatusChecker:
                 return "redirected_to_other_host" if redirects else "host_not_configured"
             page = await system.get(path_and_query(url))
             if isinstance(page, NoReply):
-                return "" if (page.code, page.status) == ("answer_too_large", 200) else page.code
+                return "" if (page.code, page.status) == (ErrorCode.ANSWER_TOO_LARGE, 200) else page.code
             if page.status == 200:
                 return "" if page.body.strip() else "empty_page"
             if page.status not in _REDIRECTS:
@@ -61,4 +62,4 @@ class PageStatusChecker:
             url = urljoin(url, page.headers.get("location", ""))
             if path_and_query(url).rstrip("/") in self._home_paths:  # how many sites handle a deleted page
                 return "redirected_to_home_page"
-        return "too_many_redirects"
+        return ErrorCode.TOO_MANY_REDIRECTS

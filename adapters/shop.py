@@ -9,6 +9,7 @@ import json
 from contextlib import suppress
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import (
@@ -29,7 +30,7 @@ MAX_RUN_S: Final = 30.0
 """The contract requires a shop to commit or abort a request within this time."""
 DEADLINE_S: Final = 20.0
 ID_CHARS_MAX: Final = 200
-_DENIED: Final = {401: "not_authenticated", 403: "not_authorised"}
+_DENIED: Final = {401: ErrorCode.NOT_AUTHENTICATED, 403: ErrorCode.NOT_AUTHORISED}
 
 
 class HttpShop:
@@ -54,7 +55,7 @@ class HttpShop:
                 return _parse_record(reply)
             if reply.status == 404 and text_field(parse_object(reply.body), "error") == "not_found":
                 return None
-        code = {200: "unreadable_answer", **_DENIED}.get(reply.status, f"http_{reply.status}")
+        code = {200: ErrorCode.UNREADABLE_ANSWER, **_DENIED}.get(reply.status, f"http_{reply.status}")
         raise Unprepared(FailureClass.TRANSIENT, code, reply.retry_after_s)
 
     async def aclose(self) -> None:

@@ -14,6 +14,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import ClassVar
 
+from _remit.error_codes import ErrorCode
+
 
 class CredentialCode(StrEnum):
     """Why a credential is refused. The value is part of the public contract."""
@@ -25,7 +27,7 @@ class CredentialCode(StrEnum):
     UNSUPPORTED_ALGORITHM = "unsupported_algorithm"
     UNKNOWN_KEY = "unknown_key"
     ALGORITHM_MISMATCH = "algorithm_mismatch"
-    BAD_SIGNATURE = "bad_signature"
+    BAD_SIGNATURE = ErrorCode.BAD_SIGNATURE
     MALFORMED_PAYLOAD = "malformed_payload"
     MISSING_CLAIM = "missing_claim"
     UNKNOWN_CLAIM = "unknown_claim"
@@ -37,10 +39,10 @@ class CredentialCode(StrEnum):
     WRONG_AUDIENCE = "wrong_audience"
     WRONG_TENANT = "wrong_tenant"
     LIFETIME_TOO_LONG = "lifetime_too_long"
-    CLOCK_SKEW = "clock_skew"
+    CLOCK_SKEW = ErrorCode.CLOCK_SKEW
     NOT_YET_VALID = "not_yet_valid"
-    EXPIRED = "expired"
-    REVOKED = "revoked"
+    EXPIRED = ErrorCode.EXPIRED
+    REVOKED = ErrorCode.REVOKED
     CREDENTIAL_IN_ARGUMENTS = "credential_in_arguments"
 
 
@@ -56,13 +58,13 @@ class ScopeCode(StrEnum):
     REPEAT_NOT_GRANTED = "repeat_not_granted"
     QUERY_NOT_GRANTED = "query_not_granted"
     GRANT_LAPSED = "grant_lapsed"
-    NOT_PERMITTED = "not_permitted"
+    NOT_PERMITTED = ErrorCode.NOT_PERMITTED
 
 
 class IssueCode(StrEnum):
     """Why the issuer refuses to issue a token."""
 
-    DECISION_CLOSED = "decision_closed"
+    DECISION_CLOSED = ErrorCode.DECISION_CLOSED
     DECISION_EXPIRED = "decision_expired"
     DECISION_NOT_APPROVED = "decision_not_approved"
     DECISION_NOT_FOUND = "decision_not_found"
@@ -73,7 +75,7 @@ class IssueCode(StrEnum):
     LIFETIME_TOO_LONG = "lifetime_too_long"
     TOKEN_TOO_LONG = "token_too_long"  # noqa: S105 (an error code)
     INVALID_REQUEST = "invalid_request"
-    REVOKED = "revoked"
+    REVOKED = ErrorCode.REVOKED
 
 
 class KeyFileCode(StrEnum):
@@ -83,7 +85,7 @@ class KeyFileCode(StrEnum):
     NOT_REGULAR = "not_regular"
     FOREIGN_OWNER = "foreign_owner"
     OPEN_PERMISSIONS = "open_permissions"
-    TOO_LARGE = "too_large"
+    TOO_LARGE = ErrorCode.TOO_LARGE
     EXISTS = "exists"
     MALFORMED_KEY = "malformed_key"
     MALFORMED_KEY_SET = "malformed_key_set"

@@ -17,7 +17,7 @@ from execution.core._calls.order import WriteOrder
 from execution.core._plans import groups
 from execution.core._plans.readiness import Readiness
 from execution.core.command import Command, SagaState, StepContext, parse_params
-from execution.core.definition import CheckFinding, SagaDefinition, UnsafeDefinition
+from execution.core.definition import APPROVAL_TTL_S, CheckFinding, SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
 from execution.core.outcomes import CannotTell, Receipt
 from execution.policy.risk import NOTHING, RiskMinimum
@@ -374,7 +374,7 @@ def _group_entry(intents: Mapping[str, CatalogEntry], deferred: Collection[Defer
     limited = (*(intent.definition for intent in intents.values()), *deferred)
     limits: dict[str, Any] = {
         name: min((getattr(each, name) for each in limited), default=default)
-        for name, default in (("approval_ttl_s", 72 * 3_600.0), ("deadline_s", 7 * 86_400.0))
+        for name, default in (("approval_ttl_s", APPROVAL_TTL_S), ("deadline_s", 7 * 86_400.0))
     }
     return CatalogEntry(
         name=groups.GROUP_INTENT,

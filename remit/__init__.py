@@ -24,6 +24,7 @@ import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 from _remit import shadowing as _shadowing
 
 if TYPE_CHECKING:
+    from _remit.error_codes import ErrorCode
     from _remit.files import FileError, read_text
     from _remit.progress import report_progress, timed_request
     from _remit.tls import client_tls_context
@@ -107,6 +108,7 @@ __all__ = [
     "DefinitionError",
     "Done",
     "Effect",
+    "ErrorCode",
     "Fact",
     "Failed",
     "FailureClass",
@@ -165,6 +167,7 @@ __all__ = [
     "timed_request",
 ]
 _MODULES = (
+    "_remit.error_codes",
     "execution.api.model",
     "execution.core.outcomes",
     "execution.core.quiescence",

@@ -22,9 +22,9 @@ from adapters._database.connection.session import Session
 from adapters._database.marker_loss import require_markers_since
 from adapters._database.marker_table import MarkerTable
 from adapters._database.preview.time_limit import transaction_timeout_s
-from remit import Call, Conflict, Rejected, Result, Unavailable
+from remit import Call, Conflict, ErrorCode, Rejected, Result, Unavailable
 
-ALREADY_UNDONE: Final = "already_undone"
+ALREADY_UNDONE: Final = ErrorCode.ALREADY_UNDONE
 UNDONE_MESSAGE: Final = "The database shows that this command ran and was undone afterwards. It is not run again."
 
 

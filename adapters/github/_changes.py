@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import quote
 
+from _remit.error_codes import ErrorCode
 from adapters.github._repository import APP_PREFIX, classify_delete_response, web_url
 from adapters.github._system import GitHubSystem
 from adapters.github.git_objects import TreeEntry, parent_folders
@@ -91,7 +92,7 @@ class RepositoryChanges(GitHubReader):
     async def base_head(self) -> str:
         head = await self.branch_head(self._base_branch)
         if head is None:
-            raise unprepared_error(CannotTell(code="not_yet_visible"))
+            raise unprepared_error(CannotTell(code=ErrorCode.NOT_YET_VISIBLE))
         return head
 
     async def entries(self, commit: str, paths: Sequence[str]) -> dict[str, TreeEntry]:
@@ -111,7 +112,7 @@ class RepositoryChanges(GitHubReader):
     async def text(self, blob: str) -> str | None:
         """Return a file's content, or None if it is too large to read or is not UTF-8 text."""
         found = await self._get_object(f"/git/blobs/{quote(blob)}")
-        if isinstance(found, CannotTell) and found.code == "answer_too_large":
+        if isinstance(found, CannotTell) and found.code == ErrorCode.ANSWER_TOO_LARGE:
             return None
         with _reading():
             content = base64.b64decode(text_field(_existing(found), "content"))
@@ -189,7 +190,7 @@ def _existing(found: Any) -> JsonObject:
     """Return an object that GitHub has just referred to."""
     if isinstance(found, dict):
         return found
-    code = "not_yet_visible" if isinstance(known(found), NotFound) else "unreadable_answer"
+    code = ErrorCode.NOT_YET_VISIBLE if isinstance(known(found), NotFound) else ErrorCode.UNREADABLE_ANSWER
     raise unprepared_error(CannotTell(code=code))
 
 
@@ -202,7 +203,7 @@ def _reading() -> Iterator[None]:
     try:
         yield
     except (UnreadableResponse, ValueError):
-        raise unprepared_error(CannotTell(code="unreadable_answer")) from None
+        raise unprepared_error(CannotTell(code=ErrorCode.UNREADABLE_ANSWER)) from None
 
 
 def _changed_file(row: object) -> ChangedFile:
@@ -226,9 +227,10 @@ def _classify_created_branch(receipt: Receipt, reply: Reply) -> WriteOutcome:
         return Landed(receipt=receipt)
     problem = parse_error_body(reply) if reply.status == 422 else None
     if problem is not None and problem.mentions("reference already exists"):
-        return Lost(code="already_exists")  # created by our earlier attempt or by someone else; the lookup decides
+        # Created by our earlier attempt or by someone else; the lookup decides.
+        return Lost(code=ErrorCode.ALREADY_EXISTS)
     if problem is not None and problem.mentions("object does not exist"):
-        return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
+        return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NOT_YET_VISIBLE)
     return _classify_invalid_request(reply)
 
 

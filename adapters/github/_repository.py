@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
 
+from _remit.error_codes import ErrorCode
 from adapters.github._system import GitHubSystem
 from adapters.github.diagnostics import APP_NOTE, diagnose
 from adapters.github.git_objects import (
@@ -147,7 +148,7 @@ class GitHubRepository:
     async def archive(self, version: ContentVersion) -> Prepared:
         base = await self._read.head(self._archive.base_branch)
         if isinstance(base, NotFound):
-            raise unprepared_error(await self._read.check_access() or CannotTell(code="base_branch_missing"))
+            raise unprepared_error(await self._read.check_access() or CannotTell(code=ErrorCode.BASE_BRANCH_MISSING))
         below = base if isinstance(base, CannotTell) else await self._read.commit(base)
         if isinstance(below, CannotTell):
             raise unprepared_error(below)
@@ -260,9 +261,10 @@ class GitHubRepository:
             return Landed(receipt=self._commit_receipt(version, made))
         problem = parse_error_body(reply) if reply.status == 422 else None
         if problem is not None and problem.mentions("reference already exists"):
-            return Lost(code="already_exists")  # created by our earlier attempt or by someone else; the lookup decides
+            # Created by our earlier attempt or by someone else; the lookup decides.
+            return Lost(code=ErrorCode.ALREADY_EXISTS)
         if problem is not None and problem.mentions("object does not exist"):
-            return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
+            return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NOT_YET_VISIBLE)
         return classify_failed_write(reply)
 
     def _commit_receipt(self, version: ContentVersion, commit: str) -> Receipt:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.github.git_objects import marker_in_commit
 from adapters.github.rest import GitHubReader, PullRequestRow
 from execution.core.outcomes import CannotTell
@@ -54,7 +55,7 @@ class MarkedObjectLister:
     async def _list_pull_requests(self, limit: int) -> tuple[PullRequestRow, ...] | CannotTell:
         """List open pull requests. A token that cannot read them cannot have opened any."""
         found = await self._read.open_pulls(limit)
-        return () if isinstance(found, CannotTell) and found.code == "not_permitted" else found
+        return () if isinstance(found, CannotTell) and found.code == ErrorCode.NOT_PERMITTED else found
 
     def _marker_of(self, pull: PullRequestRow) -> str:
         """Return the marker, or an empty string. Markers from forks are ignored, because anyone can write them."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
+from _remit.error_codes import ErrorCode
 from adapters.github.markers import marker_comment
 from adapters.github.rest import (
     GitHubReader,
@@ -105,11 +106,12 @@ def _classify_open_response(reply: Reply) -> WriteOutcome:
         return Landed(receipt=_pull_request_receipt(parse_pull(parse_object(reply.body))))
     problem = parse_error_body(reply) if reply.status == 422 else None
     if problem is not None and problem.mentions("a pull request already exists"):
-        return Lost(code="already_exists")  # created by our earlier attempt or by someone else; the lookup decides
+        # Created by our earlier attempt or by someone else; the lookup decides.
+        return Lost(code=ErrorCode.ALREADY_EXISTS)
     if problem is not None and problem.mentions("no commits between", "head:invalid"):
-        return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
+        return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NOT_YET_VISIBLE)
     if problem is not None and problem.mentions("base:invalid"):
-        return Refused(failure=FailureClass.PERMANENT, code="base_branch_missing")
+        return Refused(failure=FailureClass.PERMANENT, code=ErrorCode.BASE_BRANCH_MISSING)
     return classify_failed_write(reply)
 
 

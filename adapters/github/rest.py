@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 from urllib.parse import quote
 
+from _remit.error_codes import ErrorCode
 from adapters.github.git_objects import TreeEntry
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import (
@@ -45,8 +46,19 @@ _POLICIES: Final = ("saml enforcement", "forbids access via", "ip allow list")
 _IMPOSSIBLE_BRANCH: Final = {"ref": "refs/heads/remit/permission-check", "sha": "f" * 40}
 _PERMANENT_READS: Final = frozenset(
     (
-        *("not_authenticated", "not_authorised", "not_permitted", "base_branch_missing", "folder_taken"),
-        *("repository_archived", "repository_empty", "repository_moved", "tree_too_large"),
+        *(
+            ErrorCode.NOT_AUTHENTICATED,
+            ErrorCode.NOT_AUTHORISED,
+            ErrorCode.NOT_PERMITTED,
+            ErrorCode.BASE_BRANCH_MISSING,
+            ErrorCode.FOLDER_TAKEN,
+        ),
+        *(
+            ErrorCode.REPOSITORY_ARCHIVED,
+            ErrorCode.REPOSITORY_EMPTY,
+            ErrorCode.REPOSITORY_MOVED,
+            ErrorCode.TREE_TOO_LARGE,
+        ),
     )
 )
 
@@ -115,24 +127,26 @@ def classify_refusal(reply: Reply) -> Refused | None:
     problem = parse_error_body(reply)
     if reply.status == 429 or (reply.status == 403 and problem is not None and _is_rate_limited(reply, problem)):
         after_s = reply.retry_after_s or _rate_limit_reset_s(reply) or LIMITED_S
-        return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=after_s)
+        return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.RATE_LIMITED, retry_after_s=after_s)
     if problem is None:
         return None
     match reply.status:
         case status if status in _MOVED:
-            return _permanent_refusal("repository_moved")
+            return _permanent_refusal(ErrorCode.REPOSITORY_MOVED)
         case 401:
-            return _permanent_refusal("not_authenticated")
+            return _permanent_refusal(ErrorCode.NOT_AUTHENTICATED)
         case 403 if problem.mentions(*_POLICIES):
-            return Refused(failure=FailureClass.PERMANENT, code="not_permitted", message=_refusal_message(reply))
+            return Refused(
+                failure=FailureClass.PERMANENT, code=ErrorCode.NOT_PERMITTED, message=_refusal_message(reply)
+            )
         case 403 if problem.mentions("archived"):
-            return _permanent_refusal("repository_archived")
+            return _permanent_refusal(ErrorCode.REPOSITORY_ARCHIVED)
         case 403 if problem.mentions(*_FORBIDDEN):
-            return _permanent_refusal("not_permitted")
+            return _permanent_refusal(ErrorCode.NOT_PERMITTED)
         case 404 if problem.message == "not found":
-            return _permanent_refusal("repository_not_found")
+            return _permanent_refusal(ErrorCode.REPOSITORY_NOT_FOUND)
         case 409 if problem.mentions("repository is empty"):
-            return _permanent_refusal("repository_empty")
+            return _permanent_refusal(ErrorCode.REPOSITORY_EMPTY)
         case 403 | 409 | 422 if problem.mentions(*_RULES):
             return Refused(failure=FailureClass.BUSINESS, code="protected_branch")
         case _:
@@ -189,10 +203,10 @@ class GitHubReader:
             return found
         try:
             if text_field(found, "ref") != f"refs/heads/{branch}" or text_field(found, "object", "type") != "commit":
-                return CannotTell(code="unreadable_answer")
+                return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
             return text_field(found, "object", "sha")
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def commit(self, sha: str) -> GitCommit | CannotTell:
         """Read a commit that GitHub just referenced. If it is missing, a replica is lagging."""
@@ -206,7 +220,7 @@ class GitHubReader:
                 message=text_field(found, "message"),
             )
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def history(self, sha: str) -> tuple[tuple[str, str], ...] | CannotTell:
         """Return (sha, message) for the commit and its ancestors."""
@@ -219,7 +233,7 @@ class GitHubReader:
                 for row in found
             )
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def read_folder_entries(
         self, tree: str, wanted: tuple[str, ...]
@@ -232,7 +246,7 @@ class GitHubReader:
             if folder and here is None:
                 continue
             if here is not None and not here.is_tree:
-                return CannotTell(code="folder_taken")
+                return CannotTell(code=ErrorCode.FOLDER_TAKEN)
             entries = await self._read_tree_entries(tree if here is None else here.sha)
             if isinstance(entries, CannotTell):
                 return entries
@@ -249,7 +263,7 @@ class GitHubReader:
         try:
             rows = tuple(parse_pull(row) for row in found)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         wanted = (branch, self.full_name.lower())
         return tuple(row for row in rows if (row.head_branch, row.head_repository.lower()) == wanted)
 
@@ -259,7 +273,7 @@ class GitHubReader:
         try:
             return rows if isinstance(rows, CannotTell) else tuple(map(parse_pull, rows))
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def list_branch_heads(self, folder: str, limit: int) -> tuple[tuple[str, str], ...] | CannotTell:
         """Return (name, commit) for the branches under a prefix, up to the limit."""
@@ -273,7 +287,7 @@ class GitHubReader:
             )
             return tuple((ref.removeprefix("refs/heads/"), sha) for ref, sha in found)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def read_pull_request(self, number: str) -> PullRequestRow | CannotTell:
         """One pull request; they are never deleted."""
@@ -283,7 +297,7 @@ class GitHubReader:
         try:
             return parse_pull(found)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def check_access(self) -> CannotTell | None:
         """Return None if the token has access and can read branches, so that a 404 proves absence."""
@@ -292,7 +306,7 @@ class GitHubReader:
             return found
         base = await self.head(self._base_branch)
         if isinstance(base, NotFound):
-            return CannotTell(code="base_branch_missing")
+            return CannotTell(code=ErrorCode.BASE_BRANCH_MISSING)
         return base if isinstance(base, CannotTell) else None
 
     async def diagnose_repository(self) -> str | None:
@@ -304,7 +318,7 @@ class GitHubReader:
         """Return why archiving cannot work, as far as reads show it."""
         found = await self._read_pushable_repository()
         if not isinstance(found, CannotTell) and found.get("archived") is True:
-            return CannotTell(code="repository_archived")
+            return CannotTell(code=ErrorCode.REPOSITORY_ARCHIVED)
         return await self.check_access()
 
     async def try_write(self) -> CannotTell | None:
@@ -319,16 +333,16 @@ class GitHubReader:
         if reply.status == 422:
             return None
         failure = _classify_failed_read(reply)
-        return CannotTell(code="not_permitted") if isinstance(failure, NotFound) else failure
+        return CannotTell(code=ErrorCode.NOT_PERMITTED) if isinstance(failure, NotFound) else failure
 
     async def _read_pushable_repository(self) -> JsonObject | CannotTell:
         """Return the repository if the token's owner may push. GitHub never reports `push` for an App's token."""
         found = await self._get_object("")
         if not isinstance(found, dict):
-            return CannotTell(code="not_authorised") if isinstance(found, NotFound) else found
+            return CannotTell(code=ErrorCode.NOT_AUTHORISED) if isinstance(found, NotFound) else found
         permissions = found.get("permissions")
         may_push = isinstance(permissions, dict) and permissions.get("push") is True
-        return found if may_push or self._app else CannotTell(code="not_authorised")
+        return found if may_push or self._app else CannotTell(code=ErrorCode.NOT_AUTHORISED)
 
     async def _read_tree_entries(self, sha: str) -> tuple[TreeEntry, ...] | CannotTell:
         found = await self._get_object(f"/git/trees/{quote(sha)}")
@@ -336,13 +350,13 @@ class GitHubReader:
             return _replica_lag_result(found)
         rows = found.get("tree")
         if found.get("truncated") is True:
-            return CannotTell(code="tree_too_large")
+            return CannotTell(code=ErrorCode.TREE_TOO_LARGE)
         try:
             if not isinstance(rows, list):
                 raise UnreadableResponse
             return tuple(_parse_tree_entry(_require_object(row)) for row in rows)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def _read_all_pages(self, path: str, params: Mapping[str, str], limit: int) -> list[JsonValue] | CannotTell:
         """Read a list page by page. An unpaginated endpoint returns the whole list for every page."""
@@ -361,7 +375,7 @@ class GitHubReader:
 
     async def _get_object(self, path: str) -> JsonObject | NotFound | CannotTell:
         found = await self._get_json(path)
-        return CannotTell(code="unreadable_answer") if isinstance(found, list) else found
+        return CannotTell(code=ErrorCode.UNREADABLE_ANSWER) if isinstance(found, list) else found
 
     async def _get_json(
         self, path: str, params: Mapping[str, str] | None = None
@@ -374,8 +388,8 @@ class GitHubReader:
         try:
             value = parse_json(reply.body)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
-        return value if isinstance(value, dict | list) else CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
+        return value if isinstance(value, dict | list) else CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
 
 def _classify_failed_read(reply: Reply) -> NotFound | CannotTell:
@@ -384,7 +398,7 @@ def _classify_failed_read(reply: Reply) -> NotFound | CannotTell:
         return CannotTell(
             code=f"http_{reply.status}", retry_after_s=reply.retry_after_s, message=_refusal_message(reply)
         )
-    if refused.code == "repository_not_found":
+    if refused.code == ErrorCode.REPOSITORY_NOT_FOUND:
         return NotFound()
     return CannotTell(code=refused.code, retry_after_s=refused.retry_after_s, message=refused.message)
 
@@ -392,7 +406,7 @@ def _classify_failed_read(reply: Reply) -> NotFound | CannotTell:
 def _replica_lag_result(found: JsonObject | list[JsonValue] | NotFound | CannotTell) -> CannotTell:
     if isinstance(found, CannotTell):
         return found
-    return CannotTell(code="not_yet_visible" if isinstance(found, NotFound) else "unreadable_answer")
+    return CannotTell(code=ErrorCode.NOT_YET_VISIBLE if isinstance(found, NotFound) else ErrorCode.UNREADABLE_ANSWER)
 
 
 def _require_object(value: JsonValue) -> JsonObject:

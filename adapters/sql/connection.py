@@ -27,6 +27,7 @@ from sqlalchemy.exc import (
     SQLAlchemyError,
 )
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import timed_request
 from adapters.sql import dialects
 from adapters.sql.dialects import CONNECT_S, SUPPORTED, begin_write, default_bounds, engine_for
@@ -113,7 +114,7 @@ class Database:
             async with timed_request(READ_S):
                 return await asyncio.wrap_future(self._threads.submit(run_query))
         except TimeoutError:
-            return CannotTell(code="no_answer_in_time")
+            return CannotTell(code=ErrorCode.NO_ANSWER_IN_TIME)
         except SQLAlchemyError as error:
             return CannotTell(code=error_code(error))
 
@@ -123,7 +124,7 @@ class Database:
             async with timed_request(READ_S):
                 await asyncio.wrap_future(self._threads.submit(self._try_write_and_roll_back, table, written))
         except TimeoutError:
-            return (_diagnosis_for_error_code("no_answer_in_time", section),)
+            return (_diagnosis_for_error_code(ErrorCode.NO_ANSWER_IN_TIME, section),)
         except SQLAlchemyError as error:
             return (_diagnosis_for_error_code(error_code(error), section),)
         dialect = self.engine.dialect.name
@@ -181,21 +182,23 @@ class SqlWrite:
             return Unsent(code="connect_timeout")
         except SQLAlchemyError as error:
             code = error_code(error)
-            return Unsent(code=code if code in ("not_authenticated", "database_missing") else "connect_failed")
+            return Unsent(
+                code=code if code in (ErrorCode.NOT_AUTHENTICATED, ErrorCode.DATABASE_MISSING) else "connect_failed"
+            )
         return None
 
     async def send(self, deadline_s: float) -> WriteOutcome:
         connection, self._connection = self._connection, None
         if connection is None:
-            return Unsent(code="no_connection")
+            return Unsent(code=ErrorCode.NO_CONNECTION)
         self._running = self._threads.submit(self._run_transaction, connection)
         try:
             async with asyncio.timeout(deadline_s):
                 return await asyncio.shield(asyncio.wrap_future(self._running))
         except TimeoutError:
             if self._commit.abandon():
-                return Refused(failure=FailureClass.TRANSIENT, code="no_answer_in_time")
-            return Lost(code="no_answer_in_time")
+                return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NO_ANSWER_IN_TIME)
+            return Lost(code=ErrorCode.NO_ANSWER_IN_TIME)
 
     async def close(self) -> None:
         self._commit.abandon()
@@ -213,7 +216,7 @@ class SqlWrite:
             if not isinstance(answer, Landed):
                 return answer
             if not self._commit.claim_commit():
-                return Refused(failure=FailureClass.TRANSIENT, code="no_answer_in_time")
+                return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.NO_ANSWER_IN_TIME)
             try:
                 connection.commit()
             except SQLAlchemyError:
@@ -247,7 +250,7 @@ def upsert_row(connection: sa.Connection, table: sa.Table, row: Row | None, fiel
         .values(**fields, revision=row.revision + 1, changed_at=sa.func.now())
     )
     if done.rowcount != 1:
-        return Refused(failure=FailureClass.TRANSIENT, code="raced")
+        return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.RACED)
     return Landed(receipt=row_receipt(key, row.revision + 1, **said))
 
 

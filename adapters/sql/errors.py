@@ -10,43 +10,46 @@ from typing import Final
 
 from sqlalchemy.exc import IntegrityError, InterfaceError, NoSuchTableError, OperationalError, SQLAlchemyError
 
+from _remit.error_codes import ErrorCode
 from execution.core.outcomes import FailureClass, Refused, Unprepared
 
 _BY_SQLSTATE: Final = {  # a full SQLSTATE, or its two-character class
-    "08": "database_unavailable",
+    "08": ErrorCode.DATABASE_UNAVAILABLE,
     "22": "value_rejected",
-    "23": "constraint_violated",
-    "23000": "raced",
-    "23505": "raced",
-    "25006": "database_read_only",
-    "25P03": "database_busy",
-    "28": "not_authenticated",
-    "3D": "database_missing",
+    "23": ErrorCode.CONSTRAINT_VIOLATED,
+    "23000": ErrorCode.RACED,
+    "23505": ErrorCode.RACED,
+    "25006": ErrorCode.DATABASE_READ_ONLY,
+    "25P03": ErrorCode.DATABASE_BUSY,
+    "28": ErrorCode.NOT_AUTHENTICATED,
+    "3D": ErrorCode.DATABASE_MISSING,
     "3F": "schema_missing",
-    "40": "database_busy",
-    "42": "table_differs",
-    "42501": "not_permitted",
-    "42P01": "table_missing",
-    "42S02": "table_missing",
-    "53": "database_unavailable",
-    "55P03": "database_busy",
-    "57": "database_unavailable",
-    "57014": "database_busy",
-    "58": "database_unavailable",
+    "40": ErrorCode.DATABASE_BUSY,
+    "42": ErrorCode.TABLE_DIFFERS,
+    "42501": ErrorCode.NOT_PERMITTED,
+    "42P01": ErrorCode.TABLE_MISSING,
+    "42S02": ErrorCode.TABLE_MISSING,
+    "53": ErrorCode.DATABASE_UNAVAILABLE,
+    "55P03": ErrorCode.DATABASE_BUSY,
+    "57": ErrorCode.DATABASE_UNAVAILABLE,
+    "57014": ErrorCode.DATABASE_BUSY,
+    "58": ErrorCode.DATABASE_UNAVAILABLE,
 }
 _UNSPECIFIC: Final = ("", "HY000", "42000")
 _CONNECT_WORDS: Final = {
-    "not_authenticated": ("authentication", "no password", 'role "', "pg_hba.conf", "access denied"),
-    "database_missing": ("does not exist", "no such database", "unknown database"),
+    ErrorCode.NOT_AUTHENTICATED: ("authentication", "no password", 'role "', "pg_hba.conf", "access denied"),
+    ErrorCode.DATABASE_MISSING: ("does not exist", "no such database", "unknown database"),
 }
 _STATEMENT_WORDS: Final = {
-    "database_read_only": ("read-only",),
-    "not_permitted": ("readonly", "denied"),
-    "table_differs": ("column",),
-    "table_missing": ("no such table", "does not exist", "doesn't exist"),
-    "database_busy": ("locked", "timeout"),
+    ErrorCode.DATABASE_READ_ONLY: ("read-only",),
+    ErrorCode.NOT_PERMITTED: ("readonly", "denied"),
+    ErrorCode.TABLE_DIFFERS: ("column",),
+    ErrorCode.TABLE_MISSING: ("no such table", "does not exist", "doesn't exist"),
+    ErrorCode.DATABASE_BUSY: ("locked", "timeout"),
 }
-_TRANSIENT: Final = frozenset({"database_busy", "database_read_only", "database_unavailable", "raced"})
+_TRANSIENT: Final = frozenset(
+    {ErrorCode.DATABASE_BUSY, ErrorCode.DATABASE_READ_ONLY, ErrorCode.DATABASE_UNAVAILABLE, ErrorCode.RACED}
+)
 _FIXES: Final = {
     "database_busy": "Another session holds a lock on the table. End that session or wait for it.",
     "database_missing": "The database does not exist. Create it, or correct its name in the URL of [{section}].",
@@ -69,14 +72,16 @@ def sqlstate(error: SQLAlchemyError) -> str:
 def error_code(error: SQLAlchemyError) -> str:
     """Return a stable code. The error's own text may contain row data, so it never leaves this module."""
     if isinstance(error, NoSuchTableError):
-        return "table_missing"
+        return ErrorCode.TABLE_MISSING
     state, text = sqlstate(error), str(getattr(error, "orig", "")).lower()
     if state not in _UNSPECIFIC:
         return _BY_SQLSTATE.get(state) or _BY_SQLSTATE.get(state[:2], "statement_rejected")
     if isinstance(error, IntegrityError):
-        return "raced" if "unique" in text or "duplicate" in text else "constraint_violated"
+        return ErrorCode.RACED if "unique" in text or "duplicate" in text else ErrorCode.CONSTRAINT_VIOLATED
     known = _CONNECT_WORDS if getattr(error, "statement", None) is None else _STATEMENT_WORDS
-    default = "database_unavailable" if isinstance(error, OperationalError | InterfaceError) else "statement_rejected"
+    default = (
+        ErrorCode.DATABASE_UNAVAILABLE if isinstance(error, OperationalError | InterfaceError) else "statement_rejected"
+    )
     return next((code for code, words in known.items() if any(word in text for word in words)), default)
 
 

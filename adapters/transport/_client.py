@@ -18,6 +18,7 @@ from typing import Final
 import httpcore
 import httpx
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.compression import DecompressionError, decompress
 from adapters.transport.responses import NoReply, Reply, retry_after_s
 
@@ -76,9 +77,9 @@ async def send(request: httpx.Request, stream: BorrowedStream, body_bytes_max: i
             async for part in response.aiter_raw():  # httpx's own decompression has no size limit
                 body += part
                 if len(body) > body_bytes_max:
-                    return NoReply(code="answer_too_large", status=response.status_code)
+                    return NoReply(code=ErrorCode.ANSWER_TOO_LARGE, status=response.status_code)
     except _STREAM_ERRORS:
-        return NoReply(code="connection_lost")
+        return NoReply(code=ErrorCode.CONNECTION_LOST)
     headers = dict(httpx.Headers(response.extensions[_HEADERS]).items())
     try:
         plain = decompress(bytes(body), headers.get("content-encoding", ""), body_bytes_max)

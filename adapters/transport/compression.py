@@ -8,6 +8,8 @@ from __future__ import annotations
 import zlib
 from typing import Final
 
+from _remit.error_codes import ErrorCode
+
 LAYERS_MAX: Final = 2
 _GZIP_OR_ZLIB: Final = zlib.MAX_WBITS | 32
 _RAW_DEFLATE: Final = -zlib.MAX_WBITS
@@ -38,7 +40,7 @@ def _decompress_with_limit(body: bytes, encoding: str, bytes_max: int) -> bytes:
         except zlib.error:
             continue
         if len(plain) > bytes_max:
-            raise DecompressionError("answer_too_large")
+            raise DecompressionError(ErrorCode.ANSWER_TOO_LARGE)
         if stream.eof:
             return plain
     raise DecompressionError("unreadable_encoding")

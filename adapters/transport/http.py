@@ -30,6 +30,7 @@ from typing import Final
 import httpcore
 import httpx
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import awaiting_response
 from _remit.tls import context_without_trust
 from _remit.trace_context import trace_fields
@@ -190,7 +191,7 @@ class HttpSystem:
             async with asyncio.timeout(self._read_s):
                 return await self._pool.send(lambda connection: connection.exchange(request, self._body_bytes_max))
         except TimeoutError:
-            return NoReply(code="no_answer_in_time")
+            return NoReply(code=ErrorCode.NO_ANSWER_IN_TIME)
 
     async def _connect_for_reading(self) -> HttpConnection | NoReply:
         try:
@@ -249,7 +250,7 @@ class HttpSystem:
         try:
             async with asyncio.timeout(self._connect_s):
                 opened = await self._connect(self._at, public_only=self._public_only, tunnel=True)
-                return opened or Refused(failure=FailureClass.PERMANENT, code="private_address")
+                return opened or Refused(failure=FailureClass.PERMANENT, code=ErrorCode.PRIVATE_ADDRESS)
         except (TimeoutError, httpcore.TimeoutException):
             return Unsent(code="connect_timeout")
         except _CONNECT_ERRORS as error:
@@ -283,9 +284,9 @@ class HttpSystem:
 
     def _connect_error_code(self, error: Exception) -> str:
         if is_certificate_error(error):
-            return "certificate_invalid"
+            return ErrorCode.CERTIFICATE_INVALID
         if isinstance(error, httpx.ProxyError):
-            return "proxy_login_refused" if str(error).startswith("407") else "proxy_refused"
+            return ErrorCode.PROXY_LOGIN_REFUSED if str(error).startswith("407") else "proxy_refused"
         direct = self._proxy is None or isinstance(error, socket.gaierror)
         return "connect_failed" if direct else "proxy_unreachable"
 
@@ -305,7 +306,7 @@ class HttpSystem:
             async with asyncio.timeout(deadline_s):
                 return await connection.exchange(planned.request, self._body_bytes_max, written, write_s)
         except TimeoutError:
-            return NoReply(code="no_answer_in_time")
+            return NoReply(code=ErrorCode.NO_ANSWER_IN_TIME)
 
     async def aclose(self) -> None:
         """Close the pooled connections. Those in use are closed when their read ends."""

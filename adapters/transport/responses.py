@@ -10,6 +10,7 @@ from datetime import datetime
 from email.utils import parsedate_to_datetime
 from typing import Final, TypeAlias
 
+from _remit.error_codes import ErrorCode
 from capabilities.strict_json import JsonValue, StrictJsonError, loads
 from execution.core.outcomes import FailureClass, Lost, Refused, WriteOutcome
 
@@ -62,7 +63,7 @@ def classify_undocumented(reply: Reply) -> WriteOutcome:
     if reply.status == 413:
         return Refused(failure=FailureClass.BUSINESS, code="request_too_large")
     if reply.status == 429:
-        return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=reply.retry_after_s)
+        return Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.RATE_LIMITED, retry_after_s=reply.retry_after_s)
     return Lost(code=f"http_{reply.status}")
 
 

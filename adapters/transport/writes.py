@@ -22,6 +22,7 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final, Protocol
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import NoReply, Reply, UnreadableResponse
 from execution.core.outcomes import FailureClass, Lost, Refused, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
@@ -152,7 +153,7 @@ class HttpWrite:
     async def _send_on_connection(self, deadline_s: float) -> WriteOutcome:
         connection = self._connection
         if connection is None:
-            return Unsent(code="no_connection")
+            return Unsent(code=ErrorCode.NO_CONNECTION)
         if connection.closed_by_peer:
             await self.close()
             return Unsent(code="connection_closed")
@@ -178,7 +179,7 @@ class HttpWrite:
             if not connection.idle or (isinstance(reply, Reply) and reply.last):
                 return Unsent(code="connection_closed")
             if not self.may_write():
-                return Unsent(code="send_budget")
+                return Unsent(code=ErrorCode.SEND_BUDGET)
             name = made
         effect = self._effects.get(name)
         if effect is None:
@@ -190,7 +191,7 @@ class HttpWrite:
     ) -> Reply | NoReply:
         left_s = until_s - asyncio.get_running_loop().time()
         if left_s <= 0:
-            return NoReply(code="no_answer_in_time", sent=False)
+            return NoReply(code=ErrorCode.NO_ANSWER_IN_TIME, sent=False)
         connection.abortive()
         write_s = math.inf if self._write_s is None else self._write_s
         reply = await self._system.exchange(planned, connection, self.written, left_s, write_s)
@@ -204,7 +205,7 @@ class HttpWrite:
         try:
             return self._judge(reply)
         except UnreadableResponse:
-            return Lost(code="unreadable_answer")
+            return Lost(code=ErrorCode.UNREADABLE_ANSWER)
 
 
 def _classify_preparation(step: PreparatoryRequest, reply: Reply | NoReply) -> str | WriteOutcome:
@@ -214,5 +215,5 @@ def _classify_preparation(step: PreparatoryRequest, reply: Reply | NoReply) -> s
     try:
         made = step.made(reply)
     except UnreadableResponse:
-        return Unsent(code="unreadable_answer")
+        return Unsent(code=ErrorCode.UNREADABLE_ANSWER)
     return Unsent(code=made.code) if isinstance(made, Lost) else made

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from urllib.parse import urlencode
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import NoReply, Reply
 from adapters.upstream.responses import CallResponse
 from execution.core.outcomes import FailureClass, Lost, Refused, Unprepared, WriteOutcome
@@ -16,9 +17,9 @@ from execution.core.request import Prepared
 if TYPE_CHECKING:
     from adapters.upstream._tool_updates import ToolUpdates
 
-SIGN_IN_NEEDED: Final = "sign_in_not_configured"
-SCHEMA_CHANGED: Final = "tool_schema_changed"
-SCOPE_NEEDED: Final = "scope_not_configured"
+SIGN_IN_NEEDED: Final = ErrorCode.SIGN_IN_NOT_CONFIGURED
+SCHEMA_CHANGED: Final = ErrorCode.TOOL_SCHEMA_CHANGED
+SCOPE_NEEDED: Final = ErrorCode.SCOPE_NOT_CONFIGURED
 METHOD_KEEPING_REDIRECTS: Final = (307, 308)
 READ_S: Final = 10.0
 Classifier = Callable[[CallResponse], WriteOutcome]

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import unquote, urlencode, urljoin, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import NetworkSettings
 from adapters.transport.responses import NoReply, Reply
@@ -119,7 +120,7 @@ class HttpExchange:
             if not self._has_refused_token(reply):
                 return judge(reply)
             # A token can end early, as when another program has fetched one. Only a second refusal needs a person.
-            code = "connection_expired" if self._refusals_in_a_row == 1 else "not_authenticated"
+            code = ErrorCode.CONNECTION_EXPIRED if self._refusals_in_a_row == 1 else ErrorCode.NOT_AUTHENTICATED
             return Refused(failure=FailureClass.TRANSIENT, code=code)
 
         headers = await self._merged_request_headers(request)
@@ -143,7 +144,7 @@ class HttpExchange:
             async with asyncio.timeout(request.timeout_s):
                 return await self._system.read(request.method, target, request.body, headers)
         except TimeoutError:
-            return NoReply(code="no_answer_in_time")
+            return NoReply(code=ErrorCode.NO_ANSWER_IN_TIME)
 
     def _has_refused_token(self, reply: Reply | NoReply) -> bool:
         """Tell the credentials about a response, so that they discard a token that it refuses."""

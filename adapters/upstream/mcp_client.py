@@ -41,6 +41,7 @@ from mcp_types import (
     Tool,
 )
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import awaiting_response
 from _remit.trace_context import trace_fields
 from adapters.transport.network import DIRECT, NetworkSettings
@@ -74,10 +75,10 @@ PAGES_MAX: Final = 100
 ROOTS_WAIT_S: Final = 5.0
 _ROOTS_APPLY_S: Final = 0.5
 """The protocol has no signal that a server has applied its roots. Until it has, it serves its arguments' folders."""
-SESSION_ENDED: Final = "connection_expired"
-SERVER_EXITED: Final = "connect_server_exited"
-FOLDER_MISSING: Final = "connect_folder_missing"
-PROGRAM_MISSING: Final = "connect_program_missing"
+SESSION_ENDED: Final = ErrorCode.CONNECTION_EXPIRED
+SERVER_EXITED: Final = ErrorCode.CONNECT_SERVER_EXITED
+FOLDER_MISSING: Final = ErrorCode.CONNECT_FOLDER_MISSING
+PROGRAM_MISSING: Final = ErrorCode.CONNECT_PROGRAM_MISSING
 _OUTPUT_CHARS_SHOWN: Final = 600
 _NOTE_CHARS_MAX: Final = 300
 _NOT_ADMITTED: Final = (401, 403, 429)
@@ -215,7 +216,7 @@ class McpServerConnection:
             return await self._list_tools(keep_after=(401, 429))
         except Unprepared as error:
             has_ended = was_open and error.code in (SESSION_ENDED, SERVER_EXITED)
-            if not has_ended and (error.code != "not_authenticated" or not await self.has_new_token()):
+            if not has_ended and (error.code != ErrorCode.NOT_AUTHENTICATED or not await self.has_new_token()):
                 raise
         return await self._list_tools(keep_after=(429,))
 
@@ -234,7 +235,7 @@ class McpServerConnection:
         except TimeoutError:
             if self.url or asyncio.get_running_loop().time() - self.wrote_at_s > BUSY_S:
                 self._replace(own)
-            raise Unprepared(FailureClass.TRANSIENT, "no_answer_in_time") from None
+            raise Unprepared(FailureClass.TRANSIENT, ErrorCode.NO_ANSWER_IN_TIME) from None
         except (MCPError, ValueError) as error:
             if not (exchange.reply and exchange.reply.status in keep_after):
                 self._replace(own)
@@ -431,7 +432,7 @@ class ToolCall:
             with awaiting_response():
                 while (result := await self._wait(self._quiet_in_s(deadline_s))) is None:
                     if self.judge or self._quiet_in_s(deadline_s) <= 0:
-                        return Lost(code="no_answer_in_time")
+                        return Lost(code=ErrorCode.NO_ANSWER_IN_TIME)
             return result
         finally:
             task.cancel()
@@ -491,7 +492,7 @@ class ToolCall:
         heard_at_s = self._state.heard_at_s
         if (result := await self._wait(self._quiet_in_s(timeout_s))) is not None:
             return self._classify(result)
-        code = STILL_WORKING if self._state.heard_at_s > heard_at_s else "no_answer_in_time"
+        code = STILL_WORKING if self._state.heard_at_s > heard_at_s else ErrorCode.NO_ANSWER_IN_TIME
         return Lost(code=code, pending=self._await_write)
 
     def _classify(self, result: CallResponse | Lost) -> WriteOutcome:
@@ -510,7 +511,7 @@ class ToolCall:
             self._state.heard_at_s = asyncio.get_running_loop().time()
 
         if (own := self.server._own(self.session)) is None:
-            return Lost(code="connection_lost")
+            return Lost(code=ErrorCode.CONNECTION_LOST)
         exchange = self._state.exchange
         trace: Any = trace_fields()
         params = CallToolRequestParams(name=self.tool, arguments=self.arguments, _meta=trace or None)
@@ -570,15 +571,15 @@ def _error_response(error: MCPError, reply: Reply | None = None) -> CallResponse
     """Return an error that the server sent as a response, so that the declared rules see it."""
     from_sdk = error.message.startswith(_SDK_ERRORS) or (error.code, error.message) == (METHOD_NOT_FOUND, "Not Found")
     if reply and reply.status == NO_RESPONSE:
-        return Lost(code="connection_lost", message=reply.headers.get(CAUSE, ""))
+        return Lost(code=ErrorCode.CONNECTION_LOST, message=reply.headers.get(CAUSE, ""))
     if reply and (reply.status in (*_NOT_ADMITTED, *METHOD_KEEPING_REDIRECTS) or reply.status >= 500):
         return replace(CallResponse.of(reply), text="" if from_sdk or reply.status < 400 else error.message)
     if reply and reply.status >= 300 and (from_sdk or "json" not in reply.headers.get("content-type", "")):
         return Lost(code=f"http_{reply.status}")
     if error.message.endswith(TOO_LARGE) or (from_sdk and "byte limit" in error.message):
-        return Lost(code="answer_too_large")
+        return Lost(code=ErrorCode.ANSWER_TOO_LARGE)
     if from_sdk or error.code in (PARSE_ERROR, REQUEST_TIMEOUT):
-        return Lost(code="connection_lost")
+        return Lost(code=ErrorCode.CONNECTION_LOST)
     return CallResponse(text=error.message, body=parse_json(error.message), is_error=True)
 
 

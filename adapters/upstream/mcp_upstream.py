@@ -11,6 +11,7 @@ from typing import Final
 from mcp import ClientSession
 from mcp_types import Tool
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream.calls import SCHEMA_CHANGED, SCOPE_NEEDED, Classifier, ToolMismatch, ToolRequest
 from adapters.upstream.mcp_client import SESSION_ENDED, McpServerConnection, ToolCall, missing_scopes, schema_digest
 from adapters.upstream.responses import CallResponse
@@ -54,7 +55,7 @@ class McpUpstream:
         result = await self._read_once(call)
         if isinstance(result, Lost):
             self._listed = self._checked = None
-            if self.connection.url and result.code in (SESSION_ENDED, "connection_lost", "http_404"):
+            if self.connection.url and result.code in (SESSION_ENDED, ErrorCode.CONNECTION_LOST, ErrorCode.HTTP_404):
                 result = await self._read_once(call)
         elif result.status == 401 and await self.connection.has_new_token():
             result = await self._read_once(call)
@@ -143,7 +144,9 @@ class McpUpstream:
     def _unchanged_tool(self, call: ToolRequest, listing: _Listing) -> Tool:
         tool = next((tool for tool in listing.tools if tool.name == call.tool), None)
         if tool is None:
-            raise ToolMismatch("tool_not_found", f'MCP server "{self.connection.name}" has no tool "{call.tool}"')
+            raise ToolMismatch(
+                ErrorCode.TOOL_NOT_FOUND, f'MCP server "{self.connection.name}" has no tool "{call.tool}"'
+            )
         current = listing.digest(tool)
         if not _is_callable(call, tool, current):
             raise ToolMismatch(SCHEMA_CHANGED, f'the schema of tool "{tool.name}" has changed', current)

@@ -10,12 +10,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply, rate_limit_reset_s
 from adapters.upstream import graphql
 from adapters.upstream.error_shapes import has_error_code
 from adapters.upstream.excerpts import explanation_in
 
-RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
+RETRY_CODES: Final[Mapping[int | None, str]] = {
+    401: ErrorCode.NOT_AUTHENTICATED,
+    403: ErrorCode.NOT_AUTHORISED,
+    429: ErrorCode.RATE_LIMITED,
+}
 _HTML: Final = re.compile(r"<(!doctype html|html)\b")
 _XML_ERROR: Final = re.compile(r"\s*(<\?xml[^>]*>\s*)?<error(s|response)?\b|.*?body>\s*<([\w-]+:)?fault\b", re.DOTALL)
 _SNIFFED_CHARS_MAX: Final = 2048
@@ -115,14 +120,14 @@ class CallResponse:
 
     @property
     def retry_code(self) -> str:
-        return "rate_limited" if self.is_rate_limited else RETRY_CODES.get(self.status, "busy")
+        return ErrorCode.RATE_LIMITED if self.is_rate_limited else RETRY_CODES.get(self.status, ErrorCode.BUSY)
 
     def _problem_without_json(self) -> str | None:
         """Tell a login page or cut-off JSON from a format that the API really uses."""
         media_type = self.headers.get("content-type", "").partition(";")[0].lower()
         start = self.text[:_SNIFFED_CHARS_MAX].lower()
         if not media_type or re.search(r"html|[/+]json", media_type) or _HTML.search(start):
-            return "unreadable_answer"
+            return ErrorCode.UNREADABLE_ANSWER
         return "error_in_response" if _XML_ERROR.match(start) else None
 
 

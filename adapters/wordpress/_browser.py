@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.wordpress._field_reads import fields_of_post, fields_of_type
 from adapters.wordpress._parts import WordPressParts
 from adapters.wordpress._printed_search import search_fields_as_printed
@@ -248,7 +249,7 @@ class WordPressBrowser:
     async def _read_row(self, base: str, post_id: str) -> JsonValue | PostNotFound:
         """WordPress shows the stored text only to an account that may edit it."""
         row = await self.read.read_object(base, post_id)
-        if not isinstance(row, CannotTell) or row.code != "not_authorised":
+        if not isinstance(row, CannotTell) or row.code != ErrorCode.NOT_AUTHORISED:
             return _raise_if_read_failed(row)
         _raise_if_read_failed(await self.read.authority())
         public = await self._rows_of_forbidden_type(base, {"include": post_id})
@@ -261,7 +262,7 @@ class WordPressBrowser:
         try:
             rows = await self._rows_as_rendered(base, query)
         except ReadFailed as error:
-            if error.code != "not_authorised":
+            if error.code != ErrorCode.NOT_AUTHORISED:
                 raise
             self.read.cache.put(Keep.FOR_RUN, (_FORBIDDEN, base), "All")
             return []
@@ -344,9 +345,9 @@ class WordPressBrowser:
                 if len(found) >= count:
                     return found
         except ReadFailed as error:
-            if error.code == "answer_too_large" and wanted:
+            if error.code == ErrorCode.ANSWER_TOO_LARGE and wanted:
                 return await self._visible_rows(base, query | {"_fields": _SUMMARY}, count, unpublished)
-            if error.code != "not_authorised" or base == "posts":
+            if error.code != ErrorCode.NOT_AUTHORISED or base == "posts":
                 raise
             selection = {name: value for name, value in query.items() if name not in ("_fields", "status")}
             return await _matching_rows(await self._rows_of_forbidden_type(base, selection), wanted, count)
@@ -566,7 +567,7 @@ def _comparable(title: str) -> str:
 def _raise_if_read_failed(found: T | CannotTell) -> T:
     if not isinstance(found, CannotTell):
         return found
-    if found.code == "not_authorised":
+    if found.code == ErrorCode.NOT_AUTHORISED:
         raise ReadFailed(
             found.code, "The site does not let Remit's account read this. Ask the user to run `remit doctor`."
         )

@@ -6,6 +6,7 @@ import re
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import UnreadableResponse, integer_field, text_field
 from adapters.wordpress.rest import PER_PAGE, WordPressReader
 from capabilities.strict_json import JsonValue
@@ -80,7 +81,7 @@ def _first_image(rows: list[JsonValue]) -> LibraryImage | CannotTell | None:
     try:
         media_id, url, alt = str(integer_field(row, "id")), text_field(row, "source_url"), text_field(row, "alt_text")
     except UnreadableResponse:
-        return CannotTell(code="unreadable_answer")
+        return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
     return LibraryImage(
         media_id=media_id, url=url, large_url=large_url(row), alt=alt, post_id=str(row.get("post") or "")
     )

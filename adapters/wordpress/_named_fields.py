@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from adapters.wordpress import responses
 from adapters.wordpress._search_fields import with_search_fields
 from adapters.wordpress.posts import KEY, PRIMARY_FIELD, Post, article_hash
@@ -67,7 +68,7 @@ def observe_edit(
         if seen.complete or (set(changed) - overwritten) & {*(article.only or ()), *article.fields}:
             return with_written_stamps(seen, post, article)
     if changed:
-        return Foreign(code="changed", receipt=post.receipt(), difference=changed)
+        return Foreign(code=ErrorCode.CHANGED, receipt=post.receipt(), difference=changed)
     return Absent(receipt=post.receipt())
 
 

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply
 from adapters.transport.writes import HttpWrite, multi_request_bounds
 from adapters.wordpress._term_creation import TermCreation
@@ -123,7 +124,7 @@ class _WriteWithCategories(HttpWrite):
                     return created
                 self._ids[category.path] = int(created.receipt.resource_id.rpartition("/")[2])
                 if not self.may_write():
-                    return Unsent(code="send_budget")
+                    return Unsent(code=ErrorCode.SEND_BUDGET)
             post = self._post_write(self._fields_with_ids())
             return await self._send_over(self._post_holder, post, until_s - now_s())
         finally:

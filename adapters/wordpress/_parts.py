@@ -11,6 +11,7 @@ from functools import partial
 from html import escape, unescape
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, UnreadableResponse
 from adapters.wordpress._read_cache import Keep
@@ -175,7 +176,7 @@ class WordPressParts:
         row = await self._row(part_id)
         before = self._part(kind, row, frozenset()) if isinstance(row, dict) else row
         if not isinstance(row, dict) or not isinstance(before, LivePost):
-            raise Unprepared(FailureClass.TRANSIENT, before.code if isinstance(before, CannotTell) else "gone")
+            raise Unprepared(FailureClass.TRANSIENT, before.code if isinstance(before, CannotTell) else ErrorCode.GONE)
         if kind in (*TERM_KINDS, "site"):
             names = {"title": "title" if kind == "site" else "name", "content": "description", "slug": "slug"}
             body = {names[name]: value for name, value in values.items()}
@@ -240,7 +241,7 @@ class WordPressParts:
         account = await self.reader.account()
         granted = account.get("capabilities") if isinstance(account, dict) else None
         if not isinstance(granted, dict):
-            return account if isinstance(account, CannotTell) else CannotTell(code="unreadable_answer")
+            return account if isinstance(account, CannotTell) else CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return frozenset(name for name, held in granted.items() if held is True)
 
     async def _row(self, part_id: str) -> Row | CannotTell | None:
@@ -254,7 +255,7 @@ class WordPressParts:
             row = await self.reader.document(_path(part_id), {"context": _KINDS[kind].context})
         if isinstance(row, CannotTell):
             return None if row.code in NOT_OFFERED else row
-        return row if isinstance(row, dict) else CannotTell(code="unreadable_answer")
+        return row if isinstance(row, dict) else CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def _rows(self, kind: str) -> list[Row] | CannotTell:
         if kind == "site":
@@ -266,7 +267,7 @@ class WordPressParts:
                 _KINDS[kind].route, {"context": _KINDS[kind].context, "page": str(page)}
             )
             if isinstance(rows, CannotTell):
-                return found if rows.code in (*NOT_OFFERED, "http_400") else rows  # 400: past the last page
+                return found if rows.code in (*NOT_OFFERED, ErrorCode.HTTP_400) else rows  # 400: past the last page
             found += [row for row in rows if isinstance(row, dict)]
             if len(rows) < PER_PAGE or kind in ("template", "template-part", "widget"):  # these are not paged
                 break
@@ -276,7 +277,7 @@ class WordPressParts:
         try:
             texts = _texts(kind, row)
         except (AttributeError, KeyError, TypeError):
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         if texts is None:
             return None
         title, content = map(str, texts)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.wordpress._read_cache import Keep
 from adapters.wordpress._search_fields import UNKNOWN_VALUE, parse_search_settings, search_summary, unknown_fields
 from adapters.wordpress._search_reads import printed_result
@@ -57,7 +58,7 @@ async def _public_head(read: WordPressReader, public: PublicSite, row: Mapping[s
         return None
     page = await public.page(row["link"], bypass_cache=True)
     if isinstance(page, CannotTell):
-        if page.code == "no_answer_in_time":  # the next reads should not wait as well
+        if page.code == ErrorCode.NO_ANSWER_IN_TIME:  # the next reads should not wait as well
             read.cache.put(Keep.FOR_SITE, _TIMES_OUT, True)
         return None
     if page.cached or page.post_id not in ("", str(row["id"])):

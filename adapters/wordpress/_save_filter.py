@@ -16,6 +16,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.wordpress.rest import API, NOT_OFFERED, WordPressReader
 from execution.core.outcomes import CannotTell
 from execution.text._markup_loss import describe_attribute, describe_style, list_markup, style_declarations
@@ -131,7 +132,7 @@ async def _has_unfiltered_html(reader: WordPressReader) -> bool | CannotTell:
         match rows:
             case [{"_links": dict(links)}]:
                 return _UNFILTERED_LINK in links
-            case CannotTell() if rows.code not in (*NOT_OFFERED, "http_400"):
+            case CannotTell() if rows.code not in (*NOT_OFFERED, ErrorCode.HTTP_400):
                 return rows
             case _:
                 continue
@@ -141,7 +142,7 @@ async def _has_unfiltered_html(reader: WordPressReader) -> bool | CannotTell:
         case CannotTell() as failed:
             return failed
         case _:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
 
 def _removed(html: str, rules: MarkupRules, levels: int) -> Iterator[str]:

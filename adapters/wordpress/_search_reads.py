@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport._chained_write import ChainedWrite
 from adapters.transport.responses import Reply
 from adapters.transport.writes import HttpWrite
@@ -29,7 +30,9 @@ from execution.ports.wordpress import PublicPage
 from execution.text._page_head import parse_head
 
 _RANK_MATH_RESULT: Final = "/wp-json/wp-abilities/v1/abilities/rank-math/get-post-seo-meta/run"
-_UNUSABLE: Final = frozenset({"unreadable_answer", "http_400", "http_405", "http_500", "http_501"})
+_UNUSABLE: Final = frozenset(
+    {ErrorCode.UNREADABLE_ANSWER, ErrorCode.HTTP_400, ErrorCode.HTTP_405, ErrorCode.HTTP_500, ErrorCode.HTTP_501}
+)
 """An optional route that fails like this must not hold up a publication."""
 
 
@@ -78,7 +81,7 @@ class WordPressSearch:
         row = await self.read.read_object(self.rest_base, post_id)
         if isinstance(row, dict | CannotTell):
             return row
-        return CannotTell(code="gone" if isinstance(row, PostNotFound) else "unreadable_answer")
+        return CannotTell(code=ErrorCode.GONE if isinstance(row, PostNotFound) else ErrorCode.UNREADABLE_ANSWER)
 
     async def _any_row(self) -> Mapping[str, Any] | CannotTell:
         """Another post also names the SEO plugin, which the type's schema does not."""

@@ -20,6 +20,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters._image_downloads import ImageDownloads
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import CONNECT_S, READ_S
@@ -240,7 +241,7 @@ class WordPressSite:
         if isinstance(known, Post):
             ours[known.post_id] = known
         if isinstance(known, PostNotFound):
-            return Foreign(code="gone")
+            return Foreign(code=ErrorCode.GONE)
         alive = [row for _, row in sorted(ours.items()) if not row.is_trashed]
         if alive:
             first = known if isinstance(known, Post) and not known.is_trashed else alive[0]
@@ -249,10 +250,10 @@ class WordPressSite:
             seen = await self._draft_lookup_result(first, len(alive), article)
             return replace(seen, unedited=unedited) if isinstance(seen, Present) else seen
         if ours:
-            return Foreign(code="trashed", receipt=next(iter(ours.values())).receipt())
+            return Foreign(code=ErrorCode.TRASHED, receipt=next(iter(ours.values())).receipt())
         siblings = tuple(row for row in rows if row.parent == article.fields.get("parent", 0))
         if article.only is None and (holder := _post_using_slug(siblings, article.slug)):
-            return Foreign(code="slug_taken", receipt=holder.receipt())
+            return Foreign(code=ErrorCode.SLUG_TAKEN, receipt=holder.receipt())
         return await self._absent_if_authorized()
 
     async def observe_publication(
@@ -262,7 +263,7 @@ class WordPressSite:
         if isinstance(post, CannotTell):
             return post
         if isinstance(post, PostNotFound) or post.is_trashed:
-            return Foreign(code="gone", receipt=None if isinstance(post, PostNotFound) else post.receipt())
+            return Foreign(code=ErrorCode.GONE, receipt=None if isinstance(post, PostNotFound) else post.receipt())
         if self._use and self._use.lacks_plugin(post, article):
             return CannotTell(code="plugin_missing")
         if PRIMARY_CATEGORY in article.fields and PRIMARY_CATEGORY not in post.other:  # WordPress would ignore it
@@ -287,7 +288,7 @@ class WordPressSite:
             if seen.complete or not unchanged:
                 return with_written_stamps(seen, post, article) if article.exact and seen.complete else seen
         if not unchanged:
-            return Foreign(code="changed", receipt=post.receipt(), difference=differing_fields(post, article))
+            return Foreign(code=ErrorCode.CHANGED, receipt=post.receipt(), difference=differing_fields(post, article))
         return await self._absent_unless_slug_taken(post, article)
 
     async def _observe_edit(self, post: Post, article: Article, baseline_hash: str, version: str) -> LookupResult:
@@ -306,7 +307,7 @@ class WordPressSite:
         if isinstance(endangered, CannotTell):
             return endangered
         if endangered:
-            return Foreign(code="changed", receipt=post.receipt(), difference=tuple(endangered))
+            return Foreign(code=ErrorCode.CHANGED, receipt=post.receipt(), difference=tuple(endangered))
         return await self._absent_unless_slug_taken(post, article)
 
     async def _absent_unless_slug_taken(self, post: Post, article: Article) -> LookupResult:
@@ -318,7 +319,7 @@ class WordPressSite:
             return rows
         siblings = tuple(row for row in rows if row.post_id != post.post_id and row.parent == parent)
         if holder := _post_using_slug(siblings, article.slug):
-            return Foreign(code="slug_taken", receipt=holder.receipt())
+            return Foreign(code=ErrorCode.SLUG_TAKEN, receipt=holder.receipt())
         if self._plugin and not post.keyed and self._use is None:
             return CannotTell(code="plugin_missing")
         return Absent(receipt=post.receipt())
@@ -333,7 +334,7 @@ class WordPressSite:
             return Present(receipt=post.receipt())
         if post.has_version(expected_version) and post.status != "publish":
             return Absent(receipt=post.receipt())
-        return Foreign(code="live" if post.status == "publish" else "changed", receipt=post.receipt())
+        return Foreign(code=ErrorCode.LIVE if post.status == "publish" else ErrorCode.CHANGED, receipt=post.receipt())
 
     def unpublish(self, *, post_id: str, expected_version: str) -> Prepared:
         _check_post_id(post_id)
@@ -345,7 +346,7 @@ class WordPressSite:
     async def can_redirect(self, *, post_id: str) -> bool | CannotTell:
         row = await self._read.read_object(self._kind, post_id)
         if isinstance(row, PostNotFound):
-            return CannotTell(code="gone")
+            return CannotTell(code=ErrorCode.GONE)
         return row if isinstance(row, CannotTell) else isinstance(row, dict) and _REDIRECT in row
 
     def unpublish_and_redirect(self, *, post_id: str, target: str) -> Prepared:
@@ -363,7 +364,9 @@ class WordPressSite:
         if post.status == "publish" and post.has_version(expected_version):
             return Absent(receipt=post.receipt())
         if post.status in ("publish", "future"):
-            return Foreign(code="changed" if post.status == "publish" else "scheduled", receipt=post.receipt())
+            return Foreign(
+                code=ErrorCode.CHANGED if post.status == "publish" else ErrorCode.SCHEDULED, receipt=post.receipt()
+            )
         if post.is_older_than_version(expected_version):  # a stale read: the post may be public by now
             return CannotTell(code="stale_read", retry_after_s=self.bounds.stale_s + self.bounds.clock_s)
         return Present(receipt=post.receipt())
@@ -387,7 +390,7 @@ class WordPressSite:
     async def field_values(self, *, post_id: str) -> Mapping[str, Any] | CannotTell:
         post = await self._read.by_id(post_id, self._kind)
         if not isinstance(post, Post):
-            return CannotTell(code="gone") if isinstance(post, PostNotFound) else post
+            return CannotTell(code=ErrorCode.GONE) if isinstance(post, PostNotFound) else post
         about = {"url": post.link, "version": post.version, "raw_hash": post.raw_hash}
         return {**post.values, **about, REDIRECTS_MOVES: post.redirects_moves}
 
@@ -417,16 +420,16 @@ class WordPressSite:
     async def rendering(self, *, post_id: str) -> Rendering | CannotTell:
         row = await self._read.read_object(self._kind, post_id)
         if isinstance(row, PostNotFound):
-            return CannotTell(code="gone")
+            return CannotTell(code=ErrorCode.GONE)
         try:
             return row if isinstance(row, CannotTell) else parse_rendering(row)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def article(self, *, post_id: str) -> Article | CannotTell:
         post = await self._read.by_id(post_id, self._kind)
         if not isinstance(post, Post):
-            return CannotTell(code="gone") if isinstance(post, PostNotFound) else post
+            return CannotTell(code=ErrorCode.GONE) if isinstance(post, PostNotFound) else post
         categories = await self._term_names("categories", post.categories)
         if isinstance(categories, CannotTell):
             return categories
@@ -455,7 +458,7 @@ class WordPressSite:
         wrong = [] if authority.publish_posts else ["cannot_publish"]
         wrong += [] if authority.upload_files else ["cannot_upload"]
         if not authority.edit_others_posts and not self._own_posts_only:
-            wrong.append("cannot_see_others")
+            wrong.append(ErrorCode.CANNOT_SEE_OTHERS)
         plugin = await self._read.has_plugin() if self._plugin else True
         if plugin is not True:
             wrong.append(plugin.code if isinstance(plugin, CannotTell) else "plugin_missing")
@@ -471,7 +474,7 @@ class WordPressSite:
             more = await self._read.marked(kind, statuses, limit)
             if not isinstance(more, CannotTell):
                 posts = Listing(marked=(*posts.marked, *more.marked), whole=posts.whole and more.whole)
-            elif more.code != "not_authorised":  # an account cannot have created what it may not list
+            elif more.code != ErrorCode.NOT_AUTHORISED:  # an account cannot have created what it may not list
                 return more
         return posts
 
@@ -645,7 +648,7 @@ class WordPressSite:
         if isinstance(authority, CannotTell):
             return authority
         if not authority.edit_posts or not (authority.edit_others_posts or self._own_posts_only):
-            return CannotTell(code="cannot_see_others")
+            return CannotTell(code=ErrorCode.CANNOT_SEE_OTHERS)
         needs_plugin = self._plugin and (self._use is None or self._use.is_configured)
         plugin = await self._read.has_plugin() if needs_plugin else True
         if plugin is True:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, TypeVar
 
+from _remit.error_codes import ErrorCode
 from adapters.wordpress._custom_fields import added_schemas, writable_value
 from adapters.wordpress._read_cache import Keep
 from adapters.wordpress._save_filter import removed_by_account
@@ -70,7 +71,7 @@ class WordPressStructure:
 
     async def _read_schema(self) -> PostSchema | CannotTell | None:
         found = await self._get_and_parse(f"{API}/{self.rest_base}", {"_method": "OPTIONS"}, _parse_schema)
-        return None if isinstance(found, CannotTell) and found.code == "http_404" else found
+        return None if isinstance(found, CannotTell) and found.code == ErrorCode.HTTP_404 else found
 
     async def with_writable_acf(self, body: dict[str, Any]) -> dict[str, Any]:
         """Return a request's body with its ACF values in the forms that their fields accept. Raises Unprepared."""
@@ -121,7 +122,7 @@ class WordPressStructure:
         image = await self.read.document(f"{API}/media/{image_id}", query) if image_id else None
         if isinstance(image, CannotTell) and image.code not in NOT_OFFERED:
             return image
-        if isinstance(image, CannotTell) and image.code == "http_404":
+        if isinstance(image, CannotTell) and image.code == ErrorCode.HTTP_404:
             deleted.append("featured_media")
         return tuple(deleted)
 
@@ -202,7 +203,7 @@ class WordPressStructure:
     async def _current_version(self, post_id: str) -> _Version | CannotTell:
         row = await self.read.read_object(self.rest_base, post_id)
         if isinstance(row, PostNotFound):
-            return CannotTell(code="gone")
+            return CannotTell(code=ErrorCode.GONE)
         return _parse_document(row, lambda post: _parse_versions([post])[0])
 
     async def _get_optional(
@@ -211,7 +212,11 @@ class WordPressStructure:
         """A firewall may refuse such a route in any way, and that must not stop a change that does not need it."""
         found = await self._get_and_parse(path, query, parse)
         code = found.code if isinstance(found, CannotTell) else ""
-        return None if code in (*NOT_OFFERED, "unreadable_answer") or code.startswith(("http_3", "http_4")) else found
+        return (
+            None
+            if code in (*NOT_OFFERED, ErrorCode.UNREADABLE_ANSWER) or code.startswith(("http_3", "http_4"))
+            else found
+        )
 
     async def languages(self) -> tuple[Language, ...] | CannotTell:
         return await self.read.cache.get_or_read(Keep.FOR_RUN, "languages", self._read_languages)
@@ -232,7 +237,7 @@ def _parse_document(value: object, parse: Callable[[Any], T]) -> T | CannotTell:
     try:
         return value if isinstance(value, CannotTell) else parse(value)
     except (AttributeError, LookupError, TypeError, ValueError):
-        return CannotTell(code="unreadable_answer")
+        return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
 
 @dataclass(frozen=True, slots=True)

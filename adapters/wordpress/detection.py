@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import urljoin, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import LOOPBACK, NetworkSettings
 from adapters.transport.responses import NoReply, Reply, UnreadableResponse
 from adapters.wordpress._host_responses import host_obstacle
@@ -120,12 +121,12 @@ async def locate_rest_api(url: str, network: NetworkSettings) -> str:
             return url
         target = site_url(urljoin(url, reply.headers.get("location", ""))) if reply.status in REDIRECTS else url
         if _host_without_www(target) != _host_without_www(url):
-            raise SiteNotFound("other_host", target)
+            raise SiteNotFound(ErrorCode.OTHER_HOST, target)
         if target not in tried:
             url = target
         elif urlsplit(url).path:
             url = url.rpartition("/")[0]
-    raise SiteNotFound("http_404" if reply.status == 200 else f"http_{reply.status}", url)
+    raise SiteNotFound(ErrorCode.HTTP_404 if reply.status == 200 else f"http_{reply.status}", url)
 
 
 async def detect_site(url: str, user: str, password: str, network: NetworkSettings) -> DetectedSite:

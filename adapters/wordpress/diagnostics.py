@@ -12,6 +12,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import JsonObject, NoReply, Reply, UnreadableResponse, parse_object
 from adapters.wordpress._host_checks import check_code_sample, check_delete_override, check_reads
@@ -99,12 +100,12 @@ async def _add_cause_to_symptom(system: HttpSystem, symptom: Symptom) -> Symptom
         return replace(symptom, detail=f"the site is {HOST_OUTAGES[symptom.code]}")
     if symptom.code == USERS_BLOCKED:
         return replace(symptom, detail="the account's permissions cannot be read")
-    if not symptom.code.startswith(("http_", "not_authorised", FIREWALL)):
+    if not symptom.code.startswith(("http_", ErrorCode.NOT_AUTHORISED, FIREWALL)):
         return symptom
     reply = await system.get(f"{API}/users/me", {"context": "edit"})
     if isinstance(reply, NoReply) or reply.status == 200:
         return symptom
-    if symptom.code == "not_authorised":
+    if symptom.code == ErrorCode.NOT_AUTHORISED:
         detail, fix = await _login_failure(system, reply)
         return replace(symptom, detail=detail, fix=fix)
     return replace(symptom, detail=_describe_response("GET", reply))

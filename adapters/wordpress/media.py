@@ -19,6 +19,7 @@ from datetime import datetime, timedelta
 from typing import Final, Literal
 from urllib.parse import urlencode
 
+from _remit.error_codes import ErrorCode
 from adapters._image_downloads import ImageDownloads
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, UnreadableResponse, integer_field, parse_object, text_field
@@ -179,7 +180,7 @@ class WordPressMedia:
     async def complete(self, *, media_id: str, image: Image) -> Prepared:
         found = await self._read_attachment(media_id)
         if not isinstance(found, MediaAttachment):
-            code = found.code if isinstance(found, CannotTell) else "gone"
+            code = found.code if isinstance(found, CannotTell) else ErrorCode.GONE
             raise Unprepared(FailureClass.TRANSIENT, code)
         path, fields = f"{API}/media/{media_id}", {"alt_text": normalize_alt_text(image.alt)}
         if found.missing or not found.processed:
@@ -202,7 +203,7 @@ class WordPressMedia:
         if isinstance(known, CannotTell):
             return known
         if isinstance(known, PostNotFound):
-            return Foreign(code="gone")
+            return Foreign(code=ErrorCode.GONE)
         ours = {row.media_id: row for row in (*rows, *((known,) if known else ()))}
         alive = [row for _, row in sorted(ours.items()) if not row.is_trashed]
         if alive:
@@ -210,7 +211,7 @@ class WordPressMedia:
             unedited = tuple(row.receipt() for row in alive if _is_alt_text_unedited(row, image))
             return replace(_present_result(first, len(alive), image), unedited=unedited)
         if ours:
-            return Foreign(code="trashed", receipt=next(iter(ours.values())).receipt())
+            return Foreign(code=ErrorCode.TRASHED, receipt=next(iter(ours.values())).receipt())
         sees = await self._can_see_all_content()
         return Absent() if sees is True else sees
 
@@ -223,12 +224,12 @@ class WordPressMedia:
         if found.is_trashed:
             return Present(receipt=found.receipt())
         if found.version != expected_version:
-            return Foreign(code="changed", receipt=found.receipt())
+            return Foreign(code=ErrorCode.CHANGED, receipt=found.receipt())
         sees = await self._can_see_all_content()
         used = await self._is_used_by_a_post(found) if sees is True else sees
         if isinstance(used, CannotTell):
             return used
-        return Foreign(code="in_use", receipt=found.receipt()) if used else Absent(receipt=found.receipt())
+        return Foreign(code=ErrorCode.IN_USE, receipt=found.receipt()) if used else Absent(receipt=found.receipt())
 
     async def marked(self, limit: int) -> Listing | CannotTell:
         """List marked images outside the trash, used or not."""
@@ -243,7 +244,7 @@ class WordPressMedia:
         try:
             return found if isinstance(found, PostNotFound | CannotTell) else parse_attachment(found)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def _find_by_name(self, name: str) -> tuple[MediaAttachment, ...] | CannotTell:
         wanted = candidate_slugs(name)
@@ -252,7 +253,7 @@ class WordPressMedia:
         try:
             found = rows if isinstance(rows, CannotTell) else tuple(map(parse_attachment, rows))
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return found if isinstance(found, CannotTell) else tuple(row for row in found if row.slug in wanted)
 
     async def _is_used_by_a_post(self, found: MediaAttachment) -> bool | CannotTell:
@@ -277,7 +278,7 @@ class WordPressMedia:
         try:
             since = datetime.fromisoformat(found.created) - timedelta(seconds=1)  # the site compares with "later than"
         except ValueError:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         query = {**where.query, "modified_after": since.strftime("%Y-%m-%dT%H:%M:%S"), "_fields": "id,featured_media"}
         for page in range(PAGES_MAX):
             rows = await self._read.list_objects(where.kind, {**query, "orderby": "id", "offset": str(page * PER_PAGE)})
@@ -295,7 +296,7 @@ class WordPressMedia:
         if isinstance(authority, CannotTell):
             return authority
         sees = authority.upload_files and (authority.edit_others_posts or self._own_posts_only)
-        return True if sees else CannotTell(code="cannot_see_others")
+        return True if sees else CannotTell(code=ErrorCode.CANNOT_SEE_OTHERS)
 
 
 def parse_attachment(value: JsonValue) -> MediaAttachment:

@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urljoin
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import MALFORMED, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
@@ -53,14 +54,14 @@ class PublicSite:
             async with asyncio.timeout(FETCH_S):
                 return await self._follow_redirects(url)
         except TimeoutError:
-            return CannotTell(code="no_answer_in_time")
+            return CannotTell(code=ErrorCode.NO_ANSWER_IN_TIME)
         except MALFORMED:
             return CannotTell(code="malformed_url")
 
     async def _follow_redirects(self, url: str) -> PublicPage | CannotTell:
         for _ in range(REDIRECTS_MAX + 1):
             if url_origin(url) not in self._origins:
-                return CannotTell(code="other_host")
+                return CannotTell(code=ErrorCode.OTHER_HOST)
             reply = await self._http_system_for(url_origin(url)).get(path_and_query(url))
             if isinstance(reply, NoReply):
                 return CannotTell(code=reply.code)
@@ -72,8 +73,8 @@ class PublicSite:
                 return CannotTell(code=f"http_{reply.status}")
             url = urljoin(url, reply.headers["location"])
             if "/wp-login.php" in url:
-                return CannotTell(code="login_required")
-        return CannotTell(code="too_many_redirects")
+                return CannotTell(code=ErrorCode.LOGIN_REQUIRED)
+        return CannotTell(code=ErrorCode.TOO_MANY_REDIRECTS)
 
     def _http_system_for(self, at: tuple[str, str]) -> HttpSystem:
         if at not in self._systems:

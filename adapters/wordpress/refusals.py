@@ -9,19 +9,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply, classify_undocumented
 from adapters.wordpress.posts import error_code
 from execution.core.outcomes import FailureClass, Refused, WriteOutcome
 
 Refusals = Mapping[tuple[int, str], Refused]
 
-_NOT_AUTHENTICATED: Final = Refused(failure=FailureClass.PERMANENT, code="not_authenticated")
-_NOT_PERMITTED: Final = Refused(failure=FailureClass.PERMANENT, code="not_permitted")
+_NOT_AUTHENTICATED: Final = Refused(failure=FailureClass.PERMANENT, code=ErrorCode.NOT_AUTHENTICATED)
+_NOT_PERMITTED: Final = Refused(failure=FailureClass.PERMANENT, code=ErrorCode.NOT_PERMITTED)
 _INVALID: Final = Refused(failure=FailureClass.BUSINESS, code="content_refused")
 _IMAGE: Final = Refused(failure=FailureClass.BUSINESS, code="image_refused")
-_ALTERED: Final = Refused(failure=FailureClass.TRANSIENT, code="altered_on_the_way")
-_BUSY: Final = Refused(failure=FailureClass.TRANSIENT, code="busy")
-_GONE: Final = Refused(failure=FailureClass.CONFLICT, code="gone")
+_ALTERED: Final = Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.ALTERED_ON_THE_WAY)
+_BUSY: Final = Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.BUSY)
+_GONE: Final = Refused(failure=FailureClass.CONFLICT, code=ErrorCode.GONE)
 _REST_BLOCKED: Final = Refused(failure=FailureClass.PERMANENT, code="rest_blocked")
 _LOGIN: Final = ("rest_not_logged_in", "incorrect_password", "invalid_username", "invalid_email")
 _ROLE: Final = ("rest_cannot_create", "rest_cannot_edit", "rest_cannot_edit_others", "rest_cannot_publish")
@@ -47,7 +48,7 @@ CREATE: Final[Refusals] = {**_WRITE, (400, "rest_post_exists"): _INVALID, (503, 
 UPDATE: Final[Refusals] = {
     **_WRITE,
     (404, "rest_post_invalid_id"): _GONE,
-    (412, "remit_stale"): Refused(failure=FailureClass.CONFLICT, code="changed"),
+    (412, "remit_stale"): Refused(failure=FailureClass.CONFLICT, code=ErrorCode.CHANGED),
     (503, "remit_busy"): _BUSY,
 }
 UPDATE_PART: Final[Refusals] = {
@@ -55,7 +56,7 @@ UPDATE_PART: Final[Refusals] = {
     **{(401, code): _NOT_AUTHENTICATED for code in _PART_ROLE},
     **{(403, code): _NOT_PERMITTED for code in _PART_ROLE},
     **{(404, code): _GONE for code in ("rest_template_not_found", "rest_term_invalid", "rest_widget_not_found")},
-    (500, "duplicate_term_slug"): Refused(failure=FailureClass.BUSINESS, code="slug_taken"),
+    (500, "duplicate_term_slug"): Refused(failure=FailureClass.BUSINESS, code=ErrorCode.SLUG_TAKEN),
 }
 TRASH: Final[Refusals] = {
     **_REMOVE,

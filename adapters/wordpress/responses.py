@@ -10,6 +10,7 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply, UnreadableResponse
 from adapters.wordpress.posts import Post, differing_fields, error_code, parse_post, parse_response_json, same_slug
 from adapters.wordpress.refusals import CREATE, TRASH, UPDATE, classify_refusal
@@ -44,7 +45,7 @@ def classify_create_response(reply: Reply, article: Article) -> WriteOutcome:
         post = parse_post(parse_response_json(reply.body))
         return Landed(receipt=_draft_receipt(post, article))
     if (reply.status, error_code(reply.body, reply.status)) == (409, "remit_key_exists"):
-        return Lost(code="already_exists")  # our earlier attempt or a duplicated request; the lookup decides
+        return Lost(code=ErrorCode.ALREADY_EXISTS)  # our earlier attempt or a duplicated request; the lookup decides
     return classify_refusal(reply, CREATE)
 
 

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import JsonObject, NoReply, Reply, UnreadableResponse
 from adapters.wordpress._host_responses import host_obstacle, is_from_cache
@@ -36,7 +37,7 @@ from execution.ports.terms import TermMatch
 API: Final = "/wp-json/wp/v2"
 PER_PAGE: Final = 100
 PLUGIN_VERSION: Final = 1
-NOT_OFFERED: Final = frozenset({"http_404", "http_403", "not_authorised", FIREWALL})
+NOT_OFFERED: Final = frozenset({ErrorCode.HTTP_404, ErrorCode.HTTP_403, ErrorCode.NOT_AUTHORISED, FIREWALL})
 """The codes of an optional route. Security plugins refuse unknown routes instead of reporting them missing."""
 _UNAUTHORISED: Final = frozenset((401, 403))
 _EDITOR: Final = ("edit_posts", "edit_others_posts", "publish_posts", "publish_pages", "upload_files")
@@ -90,7 +91,7 @@ class WordPressReader:
         try:
             return _classify_failed_read(reply) or parse_response_json(reply.body)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def by_id(self, post_id: str, kind: str = "posts") -> Post | PostNotFound | CannotTell:
         """The post as it is now, whatever its status."""
@@ -98,7 +99,7 @@ class WordPressReader:
         try:
             return found if isinstance(found, PostNotFound | CannotTell) else parse_post(found)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def by_slugs(self, slugs: tuple[str, ...], kind: str = "posts") -> tuple[Post, ...] | CannotTell:
         """Posts with one of these slugs in any status, trash included. The caller checks every row."""
@@ -146,7 +147,7 @@ class WordPressReader:
             # If posts are refused too, the cause is the login or the whole API.
             return _classify_failed_read(posts) or await infer_account(self._get_bypassing_caches, posts)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def authority(self) -> AccountPermissions | CannotTell:
         """Return the account's permissions. Only an Editor's outlast the run, so a corrected role counts at once."""
@@ -164,7 +165,7 @@ class WordPressReader:
             return value
         granted = value.get("capabilities") if isinstance(value, dict) else None
         if not isinstance(granted, dict):
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return AccountPermissions(
             edit_posts=granted.get("edit_posts") is True,
             edit_others_posts=granted.get("edit_others_posts") is True,
@@ -184,7 +185,7 @@ class WordPressReader:
         try:
             found = _classify_failed_read(reply) or parse_response_json(reply.body)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         if isinstance(found, CannotTell):
             return found
         return isinstance(found, dict) and found.get("version") == PLUGIN_VERSION
@@ -232,7 +233,7 @@ class WordPressReader:
         try:
             posts = tuple(map(parse_post, rows))
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         self._note_revisions(kind, rows)
         for post, row in zip(posts, rows, strict=True):
             self.cache.put(Keep.UNTIL_LOOKUP, (kind, str(post.post_id)), row)
@@ -253,7 +254,7 @@ class WordPressReader:
         try:
             row = _classify_failed_read(reply) or parse_response_json(reply.body)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         self._note_revisions(kind, [row])
         return row
 
@@ -274,7 +275,7 @@ class WordPressReader:
         try:
             return _classify_failed_read(reply) or parse_list(reply.body)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
     async def marked(self, kind: str, statuses: str, limit: int) -> Listing | CannotTell:
         """List the newest objects of this kind whose slug has any installation's marker."""
@@ -284,7 +285,7 @@ class WordPressReader:
         try:
             ours = tuple(found for row in rows if (found := marked_object(row)) is not None)
         except UnreadableResponse:
-            return CannotTell(code="unreadable_answer")
+            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return Listing(marked=ours, whole=len(rows) < limit)
 
     async def _newest_rows(self, kind: str, statuses: str, limit: int) -> list[JsonValue] | CannotTell:
@@ -340,8 +341,8 @@ def _classify_failed_read(reply: Reply) -> CannotTell | None:
     if obstacle := host_obstacle(reply):
         return CannotTell(code=obstacle)
     if reply.status in _UNAUTHORISED or _status_forbidden(reply):
-        return CannotTell(code="not_authorised")
-    code = "rate_limited" if reply.status == 429 else f"http_{reply.status}"
+        return CannotTell(code=ErrorCode.NOT_AUTHORISED)
+    code = ErrorCode.RATE_LIMITED if reply.status == 429 else f"http_{reply.status}"
     return CannotTell(code=code, retry_after_s=reply.retry_after_s)
 
 

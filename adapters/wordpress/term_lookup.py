@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.responses import UnreadableResponse, integer_field, text_field
 from adapters.wordpress.text_fields import plain_text
 from capabilities.strict_json import JsonValue
@@ -120,7 +121,7 @@ class TermLookup:
         try:
             self._terms.update({term.term_id: term for term in map(_parse_term, rows)})
         except UnreadableResponse:
-            self._failure = CannotTell(code="unreadable_answer")
+            self._failure = CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return len(rows) >= PER_PAGE
 
     def _match_tag(self, name: str) -> TermMatch:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Mapping
 from functools import partial
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, integer_field, parse_object
 from adapters.wordpress._term_creation import TermCreation
@@ -94,4 +95,4 @@ def classify_term_creation(reply: Reply, refusals: Refusals) -> WriteOutcome:
         case {"data": {"term_id": int(term_id)}}:
             return Landed(receipt=tag_receipt(term_id))
         case _:
-            return Lost(code="already_exists")
+            return Lost(code=ErrorCode.ALREADY_EXISTS)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import FactType
 from execution.core.unit_of_work import UnitOfWork
@@ -42,7 +43,7 @@ async def erase(store: Store, clock: Clock, sha256: str, *, operator: str, reaso
             raise OperationRefused("artifact_in_use", f"by {', '.join(needed[:NAMED_MAX])}")
         if not _erase_content(conn, sha256, now_ms):
             gone = artifacts.erased_at_ms(conn, sha256) is not None
-            raise OperationRefused("artifact_erased" if gone else "artifact_missing")
+            raise OperationRefused(ErrorCode.ARTIFACT_ERASED if gone else ErrorCode.ARTIFACT_MISSING)
         erased.record_erasure(conn, ErasureRecord(sha256=sha256, by=operator, reason=reason, at_ms=now_ms))
         return tuple(root.command_id for root in roots)
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission.history import load_object_state
 from execution.core._reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.command import Command, SagaState
@@ -97,7 +98,7 @@ class Inbox:
                 return await self._store.transact(partial(self._record_report, fact=fact))
             except Stale:
                 continue
-        raise InboxRefused("busy")
+        raise InboxRefused(ErrorCode.BUSY)
 
     def _record_report(self, conn: Connection, fact: InboundReport) -> ReceivedReport:
         known = inbox.find(conn, fact.source, fact.delivery_id)
@@ -171,11 +172,11 @@ def _validate_report(fact: InboundReport) -> None:
     forms = (("source", _SOURCE), ("delivery_id", _DELIVERY), ("code", _CODE))
     for name, form in forms:
         if not form.fullmatch(getattr(fact, name)):
-            raise InboxRefused("invalid_fact", name)
+            raise InboxRefused(ErrorCode.INVALID_FACT, name)
     if len(fact.note) > NOTE_CHARS_MAX:
-        raise InboxRefused("invalid_fact", "note")
+        raise InboxRefused(ErrorCode.INVALID_FACT, "note")
     if bool(fact.command_id) == bool(fact.system and fact.resource_id):
-        raise InboxRefused("invalid_fact", "command_id")
+        raise InboxRefused(ErrorCode.INVALID_FACT, "command_id")
 
 
 def _is_overwritten_by_later_command(conn: Connection, saga: SagaState, row: Command) -> bool:

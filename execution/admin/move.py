@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._calls.batches import is_batch
 from execution.core._decisions.apply import landed_receipt
@@ -27,7 +28,7 @@ from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.writer import Store
 
-MOVE_CONFIRMED: Final = "move_confirmed"
+MOVE_CONFIRMED: Final = ErrorCode.MOVE_CONFIRMED
 PAGE: Final = 200
 TRIES: Final = 20
 _BACK_TO_QUEUE: Final = {
@@ -103,7 +104,8 @@ def _resume_step(work: UnitOfWork, row: Command) -> None:
     step_id, body = row.command_id, {"code": MOVE_CONFIRMED}
     findings = (r for r in work.saga.reviews if r.command_id == step_id and r.kind in NOTED)
     causes = {r.cause for r in work.saga.reviews if r.command_id == step_id and r.closed_at_ms is None}
-    if work.root.is_terminal and causes == {"quiescence_unknown"}:  # a real attempt without a limit opens it again
+    # A real attempt without a limit opens it again.
+    if work.root.is_terminal and causes == {ErrorCode.QUIESCENCE_UNKNOWN}:
         close_reviews(work, step_id, MOVE_CONFIRMED)
     if row.is_terminal or any(review.closed_at_ms is None for review in findings):
         return

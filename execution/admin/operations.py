@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
 from execution.core._calls.batches import is_amid_batches, runs_in_batches
@@ -176,7 +177,7 @@ class Operations:
             if request_deadline_ms(saga, approval) <= draft.now_ms:
                 raise OperationRefused("approval_expired")
             if not is_untouched(saga):
-                raise OperationRefused("too_late", describe_progress(saga))
+                raise OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
             void_approvals(draft, WAIVED if waive else OUTDATED, by=operator)
             draft.unblock(Blocker.AWAITING_APPROVAL)
 
@@ -191,11 +192,11 @@ class Operations:
         def journal_reject(saga: SagaState, draft: UnitOfWork) -> None:
             approval = saga.approval_pending_or_given()
             if saga.root.state in (State.FAILED, State.COMPENSATED):
-                raise OperationRefused("already_ended", describe_progress(saga))
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             is_in_use = is_amid_batches(saga) and approval is not None and approval.state is ApprovalState.APPROVED
             # The phase changes at the pivot's fence, not at its response, so a pivot in flight cannot be rejected.
             if saga.root.phase is not Phase.PRE_PIVOT or saga.root.is_terminal or is_in_use:
-                raise OperationRefused("too_late", describe_progress(saga))
+                raise OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
             if approval is None:
                 raise OperationRefused("not_awaiting_approval", describe_progress(saga))
             rejected = replace(
@@ -224,7 +225,7 @@ class Operations:
             root = saga.root
             approval = _newest_signed_approval(saga)
             if root.state in (State.FAILED, State.COMPENSATED):
-                raise OperationRefused("already_ended", describe_progress(saga))
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             if approval is None or (root.phase is Phase.PRE_PIVOT and root.ending is not None):
                 raise OperationRefused("not_approved", describe_progress(saga))
             if root.phase is Phase.PRE_PIVOT or approval.state is ApprovalState.PENDING:
@@ -254,14 +255,14 @@ class Operations:
         def journal_cancel(saga: SagaState, draft: UnitOfWork) -> None:
             root = saga.root
             if root.is_terminal:
-                raise OperationRefused("already_ended", describe_progress(saga))
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             can_stop = root.phase is Phase.PRE_PIVOT or runs_in_batches(saga)
             if not can_stop and if_restored:
                 can_stop = _is_unknown_since_restore(saga)
             if not can_stop:
-                raise OperationRefused("too_late", describe_progress(saga))
+                raise OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
             if root.ending is not None:
-                raise OperationRefused("already_ended", f"it is already being stopped: {root.ending}")
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, f"it is already being stopped: {root.ending}")
             draft.note(root.command_id, FactType.CANCEL_REQUESTED, {"by": operator, "reason": reason})
             # This only requests the end. The worker ends the saga, after it has resolved any unknown outcome.
             draft.set(root.command_id, ending="cancelled")
@@ -275,7 +276,7 @@ class Operations:
 
         def journal_hold(saga: SagaState, draft: UnitOfWork) -> None:
             if saga.root.is_terminal:
-                raise OperationRefused("already_ended", describe_progress(saga))
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             draft.note(saga.root.command_id, FactType.HOLD_REQUESTED, {"by": operator, "reason": reason})
             draft.block(Blocker.HELD, {"by": operator})
 
@@ -320,7 +321,7 @@ class Operations:
 
         def journal_reauthorize(saga: SagaState, draft: UnitOfWork) -> None:
             if saga.root.is_terminal:
-                raise OperationRefused("already_ended", describe_progress(saga))
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             if until_ms <= draft.now_ms:
                 raise OperationRefused("until_is_past")
             body = {
@@ -363,7 +364,7 @@ class Operations:
         if scope.effect is RevocationEffect.HOLD:
             # A revoked key or tenant signals a compromise. Its sagas only pause, because a rollback also writes.
             return RevocationResult(fresh=is_new, held=root_ids)
-        body = {"code": "revoked", "scope": restriction, "by": operator, "reason": reason}
+        body = {"code": ErrorCode.REVOKED, "scope": restriction, "by": operator, "reason": reason}
 
         def journal_revoke(saga: SagaState, draft: UnitOfWork) -> None:
             root = saga.root
@@ -373,7 +374,7 @@ class Operations:
                 return
             if root.phase is Phase.PRE_PIVOT and root.ending is None and not root.is_terminal:
                 draft.note(root.command_id, FactType.CANCEL_REQUESTED, body)
-                draft.set(root.command_id, ending="revoked", error_code="revoked")
+                draft.set(root.command_id, ending="revoked", error_code=ErrorCode.REVOKED)
 
         sagas = [await self._commit_change(root_id, operator, journal_revoke) for root_id in root_ids]
         halfway = tuple(saga.root.command_id for saga in sagas if is_amid_batches(saga))
@@ -499,7 +500,7 @@ class Operations:
             if self._wake is not None:
                 self._wake(DueSaga(saga.root.command_id, saga.root.tenant))
             return draft.committed()
-        raise OperationRefused("busy")
+        raise OperationRefused(ErrorCode.BUSY)
 
 
 @contextmanager
@@ -554,7 +555,7 @@ def _decidable_approval(saga: SagaState) -> Approval:
         decided_by = " and ".join(name for name, _ in newest.given) or "the system"
         raise OperationRefused("already_decided", f"{newest.state} by {decided_by}")
     if saga.root.ending is not None:
-        raise OperationRefused("too_late", f"it is already being stopped: {saga.root.ending}")
+        raise OperationRefused(ErrorCode.TOO_LATE, f"it is already being stopped: {saga.root.ending}")
     return newest
 
 

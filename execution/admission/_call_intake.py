@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from _remit.error_codes import ErrorCode
 from execution.admission import _groups, _requests
 from execution.admission._insertion import insert_command
 from execution.admission._known_keys import repetition_key_suffix
@@ -87,7 +88,7 @@ class CallIntake:
         intent, proposal, proposer = incoming.intent, incoming.proposal, incoming.proposer
         history = load_history(conn, intent, proposer.tenant, proposal, lock=True)
         if history.previous != incoming.previous or registry.find_by_key(conn, proposer.tenant, incoming.key.shown()):
-            raise IntakeRefused("busy", retryable=True)
+            raise IntakeRefused(ErrorCode.BUSY, retryable=True)
         if proposal.request is None and proposal.repeat_of is None and _same_call_with_effect(conn, incoming):
             raise IntakeRefused(_groups.KEY_TAKEN)
         if intent.admit is not None:
@@ -180,7 +181,7 @@ def check_uses_for_calls(conn: Connection, checked: PlannedProposal, now_ms: int
     if decision is not None and decision.uses + needed > decision.uses_max:
         left = decision.uses_max - decision.uses
         detail = f"The plan has {needed} calls, and your access has {left} proposals left. Tell the user."
-        raise IntakeRefused("decision_exhausted", limit=decision.uses_max, detail=detail)
+        raise IntakeRefused(ErrorCode.DECISION_EXHAUSTED, limit=decision.uses_max, detail=detail)
     limit = min(filter(None, (call.proposer.max_uses for call in checked.calls)), default=None)
     if limit is None or (left := limit - authority.token_uses(conn, proposer.issuer, proposer.token_id)) >= needed:
         return

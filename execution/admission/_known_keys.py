@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.admission._expired import expired_to_repeat
 from execution.admission.new_saga import PlannedProposal
 from execution.core._calls.attachments import full_params, is_erased
@@ -28,14 +29,14 @@ def repetition_key_suffix(conn: Connection, newest: Command | None, incoming: Pl
         if incoming.intent.tool is None or wanted != incoming.previous.command_id:
             raise IntakeRefused("repeat_of_unknown", field="repeat_of")
     elif newest.command_id != wanted:
-        raise IntakeRefused("repeat_of_not_newest", field="repeat_of", command_id=newest.command_id)
+        raise IntakeRefused(ErrorCode.REPEAT_OF_NOT_NEWEST, field="repeat_of", command_id=newest.command_id)
     else:
         check_same_arguments(conn, newest, incoming)
     if not (incoming.proposer.may_repeat or incoming.proposer.operator or _asks_again(conn, newest, incoming)):
         raise IntakeRefused("repeat_not_granted", field="repeat_of")
     saga = registry.load_saga(conn, wanted)
     if not saga.root.is_terminal or any(a.settlement is AttemptSettlement.OPEN for a in saga.attempts):
-        raise IntakeRefused("not_repeatable_yet", field="repeat_of", retryable=True)
+        raise IntakeRefused(ErrorCode.NOT_REPEATABLE_YET, field="repeat_of", retryable=True)
     return "" if newest is None else generation_suffix(wanted)
 
 
@@ -55,7 +56,7 @@ def check_same_arguments(conn: Connection, known: Command, incoming: PlannedProp
     if is_erased(saga) or fingerprint(_without_blanks(stored)) != incoming.fingerprint:
         check_owner(known, incoming)
         fields = () if is_erased(saga) else differing_arguments(incoming.proposal.arguments, stored)
-        raise IntakeRefused("idempotency_conflict", differing=fields, command_id=known.command_id)
+        raise IntakeRefused(ErrorCode.IDEMPOTENCY_CONFLICT, differing=fields, command_id=known.command_id)
 
 
 def _without_blanks(arguments: Mapping[str, Any]) -> dict[str, Any]:
@@ -66,4 +67,4 @@ def _without_blanks(arguments: Mapping[str, Any]) -> dict[str, Any]:
 def check_owner(known: Command, incoming: PlannedProposal) -> None:
     """Hide the differing arguments from other agents, who could otherwise guess the values one by one."""
     if known.principal != incoming.proposer.principal:
-        raise IntakeRefused("already_proposed", command_id=known.command_id)
+        raise IntakeRefused(ErrorCode.ALREADY_PROPOSED, command_id=known.command_id)

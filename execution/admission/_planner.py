@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 from weakref import WeakValueDictionary
 
+from _remit.error_codes import ErrorCode
 from execution.admission._reads import with_base_version
 from execution.admission._repeat_advice import ADVISED_CODES, add_repeat_advice
 from execution.admission._requests import resolve_object, with_own_object
@@ -34,7 +35,9 @@ from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
-_VERSION_CONFLICTS: Final = frozenset({"idempotency_conflict", "already_proposed", "stale_version"})
+_VERSION_CONFLICTS: Final = frozenset(
+    {ErrorCode.IDEMPOTENCY_CONFLICT, ErrorCode.ALREADY_PROPOSED, ErrorCode.STALE_VERSION}
+)
 
 
 class Planner:

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.policy.fence import restriction_scopes
 from execution.ports._reads import BASE_PREFIX, BASE_VERSION, ReadFailed, ReadOperation
 from execution.proposal import IntakeRefused, Proposal, Proposer
@@ -53,12 +54,12 @@ def check_authority(
     """Raise ReadFailed if the read may not run or be delivered. `remembered` adds a worker's own restrictions."""
     stopped = {*authority.restricted_scopes(conn, read_restriction_scopes(read, operation)), *remembered}
     if any(scope.startswith("revoked:") for scope in stopped):
-        raise ReadFailed("revoked")
+        raise ReadFailed(ErrorCode.REVOKED)
     if stopped:
-        raise ReadFailed("frozen", "An operator's freeze also stops reads. Tell the user.", retryable=True)
+        raise ReadFailed(ErrorCode.FROZEN, "An operator's freeze also stops reads. Tell the user.", retryable=True)
     decision = authority.find_decision(conn, read.decision_id)
     if decision and (decision.closed_at_ms is not None or decision.valid_until_ms <= expiry_clock_ms(conn, now_ms)):
-        raise ReadFailed("decision_closed")
+        raise ReadFailed(ErrorCode.DECISION_CLOSED)
 
 
 def admit_read(conn: Connection, read: ReadRecord, operation: ReadOperation, quotas: ReadQuotas) -> None:
@@ -66,13 +67,13 @@ def admit_read(conn: Connection, read: ReadRecord, operation: ReadOperation, quo
     now_ms = read.created_at_ms
     check_authority(conn, read, operation, now_ms)
     if pause := pauses.active_pauses(conn, now_ms).get(operation.throttle(read.place)):
-        raise ReadFailed("system_paused", retryable=True, retry_after_s=(pause.until_ms - now_ms) / 1000)
+        raise ReadFailed(ErrorCode.SYSTEM_PAUSED, retryable=True, retry_after_s=(pause.until_ms - now_ms) / 1000)
     used = reads.read_usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
     if used.reads >= quotas.reads_per_hour or used.size >= quotas.bytes_per_hour:
         wait_s = (used.oldest_ms + QUOTA_PERIOD_MS - now_ms) / 1000
         raise ReadFailed("quota_reads", retryable=True, retry_after_s=wait_s)
     if used.open >= OPEN_READS_MAX:
-        raise ReadFailed("busy", retryable=True, retry_after_s=1)
+        raise ReadFailed(ErrorCode.BUSY, retryable=True, retry_after_s=1)
     reads.add(conn, read)
 
 

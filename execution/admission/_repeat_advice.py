@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission.history import load_object_state
 from execution.admission.precedence import next_version
 from execution.catalog import CatalogEntry
@@ -51,9 +52,9 @@ def add_repeat_advice(
     workflow = workflow_id(proposer.tenant, intent.object_kind, proposal.site, proposal.object_id)
     standing = load_object_state(conn, proposer.tenant, workflow)
     known = registry.find(conn, error.command_id) if error.command_id else None
-    if intent.revised_by and standing is not None and error.code != "repeat_of_not_newest":
+    if intent.revised_by and standing is not None and error.code != ErrorCode.REPEAT_OF_NOT_NEWEST:
         arguments = _next_revision(conn, intent, proposer.tenant, workflow, standing.root_id)
-    elif known and known.is_terminal and error.next_version is None and error.code != "idempotency_conflict":
+    elif known and known.is_terminal and error.next_version is None and error.code != ErrorCode.IDEMPOTENCY_CONFLICT:
         arguments = f'repeat_of="{known.command_id}"'
     else:
         return

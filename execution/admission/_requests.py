@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
 from execution.core._calls.attachments import REQUEST_ID
@@ -207,4 +208,4 @@ def _conflict_error(known: Command) -> IntakeRefused:
         f"Nothing was proposed: this `request_id` belongs to {known.command_id}, which has other values. {advice} "
         "Never invent another ID for a retry."
     )
-    return IntakeRefused("idempotency_conflict", field=REQUEST_ID, command_id=known.command_id, detail=detail)
+    return IntakeRefused(ErrorCode.IDEMPOTENCY_CONFLICT, field=REQUEST_ID, command_id=known.command_id, detail=detail)

@@ -6,6 +6,7 @@ import json
 import math
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.proposal import IntakeRefused, Proposer
 from execution.store._commands import acts
 from execution.store.connection import Connection
@@ -16,7 +17,7 @@ _RENEWAL_S: Final = 3
 
 def token_exhausted_error(conn: Connection, proposer: Proposer, now_ms: int) -> IntakeRefused:
     """A token that is renewed automatically is replaced before it expires, so its agent only has to wait."""
-    refused = IntakeRefused("token_exhausted", limit=proposer.max_uses)
+    refused = IntakeRefused(ErrorCode.TOKEN_EXHAUSTED, limit=proposer.max_uses)
     issued = acts.find(conn, proposer.token_id)
     terms = json.loads(issued.what) if issued else {}
     if terms.get("when_spent"):

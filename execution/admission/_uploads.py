@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.proposal import IntakeRefused
 from execution.store._access import authority
 from execution.store._commands import registry, uploads
@@ -65,7 +66,7 @@ async def expire_uploads(store: Store, now_ms: int) -> None:
 def _check_access(conn: Connection, uploader: Uploader, now_ms: int) -> None:
     decision = authority.find_decision(conn, uploader.decision_id)
     if decision and (decision.closed_at_ms is not None or decision.valid_until_ms <= expiry_clock_ms(conn, now_ms)):
-        raise IntakeRefused("decision_closed")
+        raise IntakeRefused(ErrorCode.DECISION_CLOSED)
     if not uploader.own_mib:
         detail = f"This access includes no uploads. An operator can grant a quota with {uploader.setting}."
         raise IntakeRefused("upload_not_granted", detail=detail)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._agent_withdrawal import (
     ENDING,
     WITHDRAWN_BY_AGENT,
@@ -62,7 +63,7 @@ class Withdrawals:
             if self.wake is not None:
                 self.wake(DueSaga(root_id, saga.root.tenant))
             return True
-        raise IntakeRefused("busy", retryable=True)
+        raise IntakeRefused(ErrorCode.BUSY, retryable=True)
 
     def _withdrawal(self, saga: SagaState, agent: str) -> CommitUnit:
         root_id = saga.root.command_id

@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission import _groups, _requests
 from execution.admission._call_intake import CallIntake, check_uses_for_calls
 from execution.admission._insertion import CONTENT_BYTES_MAX as CONTENT_BYTES_MAX
@@ -106,7 +107,7 @@ class Intake:
                     # This only saves time. After a crash here, the outbox or a worker's sweep finds the command.
                     self._wake(DueSaga(accepted.command_id, proposer.tenant))
                 return accepted
-        raise IntakeRefused("busy", retryable=True)
+        raise IntakeRefused(ErrorCode.BUSY, retryable=True)
 
     async def dry_run(self, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
         """Plan and check the proposal as `propose` does, but write and count nothing. Raises IntakeRefused."""
@@ -117,7 +118,7 @@ class Intake:
                 checked = await self._store.hot(partial(self._dry_run, incoming=incoming))
                 if checked is not None:
                     return checked
-        raise IntakeRefused("busy", retryable=True)
+        raise IntakeRefused(ErrorCode.BUSY, retryable=True)
 
     async def _plan(self, intent: CatalogEntry, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
         """Read the object's history and freeze the parameters, outside the transaction."""
@@ -229,7 +230,7 @@ class Intake:
         # The token may have been revoked since the gateway checked it. A still later revocation is caught by the fence.
         restrictions = self._active_revocations_and_freezes(conn, incoming)
         if any(scope.startswith("revoked:") for scope in restrictions):
-            raise IntakeRefused("revoked")
+            raise IntakeRefused(ErrorCode.REVOKED)
 
         # Deduplication precedes freezes and limits, so that an agent whose response was lost still finds its command.
         retried = _requests.retried_command(conn, proposal, proposer)
@@ -244,10 +245,10 @@ class Intake:
             return replace(incoming, key=key, existing=newest)
 
         if restrictions:
-            raise IntakeRefused("frozen", retryable=True)
+            raise IntakeRefused(ErrorCode.FROZEN, retryable=True)
         if proposal.other_id and has_other_id(incoming.intent, proposal, proposer.tenant, conn):
             # Another gateway has just accepted this key under the other form of its ID, plain or hashed.
-            raise IntakeRefused("busy", retryable=True)
+            raise IntakeRefused(ErrorCode.BUSY, retryable=True)
         if not incoming.plan.params:
             # It was a duplicate when it was planned, and is one no longer.
             return None
@@ -306,7 +307,7 @@ class Intake:
         if open_count >= limit:
             # A spent token is reported first, because waiting for a free slot would not help it.
             _check_uses_left(conn, proposer, self._clock.now_ms())
-            raise IntakeRefused("too_many_open_commands", limit=limit, actual=open_count, retryable=True)
+            raise IntakeRefused(ErrorCode.TOO_MANY_OPEN_COMMANDS, limit=limit, actual=open_count, retryable=True)
 
     def _recheck_limits_at_commit(self, conn: Connection, checked: PlannedProposal) -> None:
         """Have the limits checked again at the commit, because concurrent admissions can use them up until then."""
@@ -332,9 +333,9 @@ class Intake:
         if decision is None:
             return None
         if decision.closed_at_ms is not None or decision.valid_until_ms <= expiry_clock_ms(conn, self._clock.now_ms()):
-            raise IntakeRefused("decision_closed")
+            raise IntakeRefused(ErrorCode.DECISION_CLOSED)
         if decision.uses >= decision.uses_max:
-            raise IntakeRefused("decision_exhausted", limit=decision.uses_max)
+            raise IntakeRefused(ErrorCode.DECISION_EXHAUSTED, limit=decision.uses_max)
         return decision
 
     def _count_token_and_decision_use(
@@ -346,7 +347,7 @@ class Intake:
         """
         now_ms = expiry_clock_ms(conn, self._clock.now_ms())
         if decision is not None and not authority.spend_use(conn, decision.decision_id, now_ms):
-            raise IntakeRefused("decision_closed")
+            raise IntakeRefused(ErrorCode.DECISION_CLOSED)
         if proposer.max_uses is None:
             return
         was_counted = authority.use_token(

@@ -7,6 +7,7 @@ outcome is unknown, later proposals are refused and must be retried.
 
 from __future__ import annotations
 
+from _remit.error_codes import ErrorCode
 from execution.admission.history import ObjectHistory
 from execution.catalog import Catalog, CatalogEntry
 from execution.core.command import Command
@@ -28,16 +29,16 @@ def superseded_commands(
     """Return the commands that a proposal supersedes. Raises IntakeRefused if it is stale or must wait."""
     for root in history.unfinished:
         if _is_withdrawal_command(root, catalog):
-            raise IntakeRefused("withdrawal_under_way", field="version", retryable=True)
+            raise IntakeRefused(ErrorCode.WITHDRAWAL_UNDER_WAY, field="version", retryable=True)
         if root.object_version > version and not intent.definition.takes_down:
-            raise IntakeRefused("stale_version", field="version", limit=root.object_version, actual=version)
+            raise IntakeRefused(ErrorCode.STALE_VERSION, field="version", limit=root.object_version, actual=version)
         if root.phase is Phase.POST_PIVOT and root.command_id != history.previous.command_id:
-            raise IntakeRefused("earlier_version_in_doubt", field="version", retryable=True)
+            raise IntakeRefused(ErrorCode.EARLIER_VERSION_IN_DOUBT, field="version", retryable=True)
     if history.version_pending:
         detail = (
             f"Version {history.previous.version} is in effect but is still being completed. Retry after it finishes."
         )
-        raise IntakeRefused("earlier_version_in_doubt", field="version", retryable=True, detail=detail)
+        raise IntakeRefused(ErrorCode.EARLIER_VERSION_IN_DOUBT, field="version", retryable=True, detail=detail)
     return tuple(root for root in history.unfinished if root.phase is Phase.PRE_PIVOT and root.ending is None)
 
 

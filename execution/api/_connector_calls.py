@@ -18,6 +18,7 @@ from weakref import WeakKeyDictionary
 
 from pydantic import BaseModel
 
+from _remit.error_codes import ErrorCode
 from execution.api._change_results import show_changes
 from execution.api._connector import (
     MEMO_CHARS_MAX,
@@ -79,7 +80,7 @@ from execution.ports import Ports
 
 STEP: Final = "call"
 UNDO_STEP: Final = f"undo_{STEP}"
-CHANGED: Final = "current_value_changed"
+CHANGED: Final = ErrorCode.CURRENT_VALUE_CHANGED
 NOT_SAVED: Final = "not_saved"
 INVALID: Final = "preview_invalid"
 _LOG: Final = logging.getLogger("remit.intents")
@@ -359,7 +360,7 @@ class ConnectorBinding(BoundIntent):
         """Build the request that completes a write which landed in part. Raises Unprepared."""
         # The fence asks for no approval of this request, so it must never fall back to `apply`.
         if self.operation.complete is None:
-            raise Unprepared(FailureClass.PERMANENT, "incomplete")
+            raise Unprepared(FailureClass.PERMANENT, ErrorCode.INCOMPLETE)
         complete = partial(run_completion, self.operation.complete, self._call_user_code)
         completion = replace(operation, action=complete)
         return await super().prepare(name, completion, (), ports, _as_resend(context))
@@ -490,7 +491,7 @@ class ConnectorBinding(BoundIntent):
             ask_system = partial(self.connector.is_recorded, client, Result.of(recorded), context.pivot_at_ms)
             is_recorded = await call_user_code(f"is_recorded of {self.intent.name}", ask_system, threads=threads)
         except UserCodeError:
-            return CannotTell(code="lookup_raised")
+            return CannotTell(code=ErrorCode.LOOKUP_RAISED)
         except Unprepared as error:
             message = excerpt(error.message, secrets_of(place.settings))
             return CannotTell(code=error.code, hopeless=error.failure is FailureClass.CONFLICT, message=message)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api import planning
 from execution.api._connector import Call, ConditionalWrite, Done
 from execution.api._connector_calls import (
@@ -78,12 +79,12 @@ class _UndoBinding(ConnectorBinding):
 
     async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
         """The key derives from the original command, so two undos of it cannot both take effect."""
-        journal = require_value(ports.journal, "artifact_missing")
+        journal = require_value(ports.journal, ErrorCode.ARTIFACT_MISSING)
         saga, stored = await journal.read(partial(_load_original, context.params[UNDOES]))
         saved = saved_value(decrypted_values(ports, saga.root.command_id, stored).before)
         call = await self.original.context(STEP, ports, context_of(saga, context.installation))
         if STEP not in call.results or (saved is None and self.write.save is not None):
-            raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+            raise Unprepared(FailureClass.PERMANENT, ErrorCode.ARTIFACT_MISSING)
         done = Done(
             key=call.key, approved=approved_state(call.results.get(CHANGED)), saved=saved, result=call.results[STEP]
         )

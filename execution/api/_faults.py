@@ -6,11 +6,12 @@ from collections.abc import Awaitable, Callable
 from enum import StrEnum
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.api.calls import WrappedRequest
 from execution.core.outcomes import Lost, WriteOutcome
 from execution.core.request import Prepared
 
-CONNECTION_LOST: Final = Lost(code="connection_lost")
+CONNECTION_LOST: Final = Lost(code=ErrorCode.CONNECTION_LOST)
 Send = Callable[[float], Awaitable[WriteOutcome]]
 """Sends a request within a number of seconds."""
 

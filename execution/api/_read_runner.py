@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission._reads import check_authority, read_restriction_scopes
 from execution.api._excerpts import safe_media
 from execution.api._read_deadlines import read_deadline
@@ -138,13 +139,13 @@ class ReadRunner:
                         lambda conn: check_authority(conn, read, operation, now_ms, remembered)
                     )
                     if not await end_waiting_if_switch(env, read.intent, read.place, read.operation, read.command_id):
-                        raise ReadFailed("busy", retryable=True, retry_after_s=1)
+                        raise ReadFailed(ErrorCode.BUSY, retryable=True, retry_after_s=1)
                     with catch_user_errors(f"the read {operation.name}"):
                         return await self._execute_read(read, operation)
                 finally:
                     env.pace.release(throttle)
         except SystemPaused:
-            return _failure_columns(ReadFailed("system_paused", retryable=True))
+            return _failure_columns(ReadFailed(ErrorCode.SYSTEM_PAUSED, retryable=True))
         except UserCodeError as error:
             return _failure_columns(ReadFailed("read_failed", retryable=not error.is_bug))
         except (ReadFailed, Unprepared) as error:
@@ -159,7 +160,7 @@ class ReadRunner:
             return _success_columns(result, secrets)
         except (ReadFailed, Unprepared) as error:
             self._env.pace.on_result(operation.throttle(read.place), error.code, True)
-            if error.code == "rate_limited":  # the system asked all of its callers to wait
+            if error.code == ErrorCode.RATE_LIMITED:  # the system asked all of its callers to wait
                 asked = CannotTell(code=error.code, retry_after_s=error.retry_after_s)
                 self._env.pace.record_result(operation.throttle(read.place), asked)
             return _failure_columns(

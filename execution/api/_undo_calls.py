@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._compare import own_result, plain_diff
 from execution.api._restored_calls import read_for_restore
 from execution.api._saved_secrets import decrypted
@@ -91,12 +92,12 @@ class UndoBinding(BoundIntent):
 
     async def _load(self, name: str, ports: Ports, context: StepContext) -> tuple[UndoContext, StepContext, Readings]:
         """Also return the original's context, and the state that it left."""
-        journal = require_value(ports.journal, "artifact_missing")
+        journal = require_value(ports.journal, ErrorCode.ARTIFACT_MISSING)
         saga, saved = await journal.read(partial(_load_original, context.params[UNDOES]))
         earlier = _context_of_original(saga, context)
         ctx = await self.original.context(name, ports, earlier)
         if self.watch is not None and (saved.before is None or saved.after is None):
-            raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+            raise Unprepared(FailureClass.PERMANENT, ErrorCode.ARTIFACT_MISSING)
         left = ctx.results.get(name.removeprefix("undo_"))
         version = left and left.version
         if left and version:

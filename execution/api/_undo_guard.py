@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
+from _remit.error_codes import ErrorCode
 from execution.api._saved_secrets import decrypted
 from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
@@ -69,7 +70,7 @@ class UndoGuard:
 
     async def check(self, projection: UndoProjection) -> Verdict | CannotTell:
         """Judge the command, and add it to the projection. Raises Unprepared."""
-        journal = require_value(self.ports.journal, "artifact_missing")
+        journal = require_value(self.ports.journal, ErrorCode.ARTIFACT_MISSING)
         root, call = await journal.read(self._load)
         if self.watch is None and await journal.read(partial(_was_replaced, root, projection)):
             return Verdict(is_unchanged=False)
@@ -95,11 +96,11 @@ class UndoGuard:
 
     async def state(self) -> str | CannotTell:
         """Return a digest of the objects' present state, or `AS_LEFT`. Raises Unprepared."""
-        root, call = await require_value(self.ports.journal, "artifact_missing").read(self._load)
+        root, call = await require_value(self.ports.journal, ErrorCode.ARTIFACT_MISSING).read(self._load)
         return await self._state(root, call, await self._read(self.context))
 
     def _load(self, conn: Connection) -> tuple[Command, CallReadings]:
-        root = require_value(registry.find(conn, self.context.root_id), "artifact_missing")
+        root = require_value(registry.find(conn, self.context.root_id), ErrorCode.ARTIFACT_MISSING)
         return root, load_call_readings(conn, root)
 
     async def _read(self, context: StepContext) -> Readings | None:
@@ -118,7 +119,9 @@ class UndoGuard:
 
         A later step can move an object out of an earlier step's lookup, so only the last step must still be found.
         """
-        restored = await require_value(self.ports.journal, "artifact_missing").read(partial(restored_versions, root))
+        restored = await require_value(self.ports.journal, ErrorCode.ARTIFACT_MISSING).read(
+            partial(restored_versions, root)
+        )
         results = self.original.results(self.context)
         seen: set[str] = set()
         differences: dict[str, str] = {}

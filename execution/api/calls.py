@@ -20,6 +20,7 @@ from functools import partial
 from typing import Any, Final, TypeVar, cast
 from uuid import UUID
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import filtering_notes
 from execution.api._excerpts import excerpt, safe_code, truncate_outcome
 from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
@@ -333,7 +334,7 @@ class BoundIntent:
             return CannotTell(code="action_still_running")
         if (
             isinstance(result, CannotTell)
-            and result.code == "lookup_raised"
+            and result.code == ErrorCode.LOOKUP_RAISED
             and self._is_lookup_premature(name, ctx, context)
         ):
             return replace(result, unasked=True, outage=False)
@@ -453,7 +454,7 @@ def require_values(context: command.StepContext) -> None:
         return
     # A step's context has the sealed values put back, so whatever is still sealed here could not be loaded.
     if SALT not in context.params or any(SEALED in receipt.data for receipt in context.receipts.values()):
-        raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+        raise Unprepared(FailureClass.PERMANENT, ErrorCode.ARTIFACT_MISSING)
 
 
 def _shows_switch(finding: tuple[CheckFinding, ...] | Receipt) -> bool:

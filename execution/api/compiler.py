@@ -29,6 +29,7 @@ from execution.core._calls.readings import STATE_UNCLEAR
 from execution.core._calls.refusals import REFUSALS
 from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
+from execution.core.definition import APPROVAL_TTL_S
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
@@ -72,7 +73,7 @@ def compile_intent(
     places: Mapping[str, Place],
     *,
     hooks: Hooks | None = None,
-    approval_ttl_s: float = 72 * 3_600.0,
+    approval_ttl_s: float = APPROVAL_TTL_S,
     deadline_s: float = 7 * 86_400.0,
 ) -> catalog.CatalogEntry:
     """Return the catalog entry for an intent and its older versions. Reads no secret and opens no connection."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar, get_arg
 
 from pydantic import BaseModel, GetCoreSchemaHandler
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.read_back import NOTICE
 from execution.core._decisions.outage import CONDITION_CODES
 from execution.core.events import canonical
@@ -50,8 +51,8 @@ class Rejected(Unprepared):
 class Conflict(Unprepared):
     """Raise from an action or lookup when someone else created or changed the object. Remit opens a review."""
 
-    def __init__(self, code: str = "conflict", message: str = "") -> None:
-        super().__init__(FailureClass.CONFLICT, _valid_error_code(code, "conflict"), message=message)
+    def __init__(self, code: str = ErrorCode.CONFLICT, message: str = "") -> None:
+        super().__init__(FailureClass.CONFLICT, _valid_error_code(code, ErrorCode.CONFLICT), message=message)
 
 
 class Unavailable(Unprepared):

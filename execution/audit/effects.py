@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.audit._losses import record_presence
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
 from execution.catalog import Catalog
@@ -129,7 +130,7 @@ class EffectAudit:
             look = await self.looker.look(saga, definition, subject.row.command_id, plan)
             if look is None or (isinstance(look.sighting, CannotTell) and look.sighting.code == LOOKUP_NEEDS_RESULT):
                 continue
-            if isinstance(look.sighting, CannotTell) and look.sighting.code == "artifact_missing":
+            if isinstance(look.sighting, CannotTell) and look.sighting.code == ErrorCode.ARTIFACT_MISSING:
                 await self._report_missing_content(saga, subject)
                 continue
             await self._record_lookup(look)
@@ -182,7 +183,7 @@ class EffectAudit:
         archive = await self.store.read(lambda conn: archives.archive_file_of(conn, saga.root.command_id))
         if archive is None and subject.expected is ExpectedEffect.STANDS:
             self._record_unchecked(
-                saga, subject, "artifact_missing", "The approved content was erased, so it cannot be compared."
+                saga, subject, ErrorCode.ARTIFACT_MISSING, "The approved content was erased, so it cannot be compared."
             )
 
     def _note_public_page(self, saga: SagaState, subject: AuditSubject, look: StepLookup) -> None:

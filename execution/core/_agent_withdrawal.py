@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import dropwhile
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import runs_in_batches
 from execution.core._plans.groups import is_group, link_of, may_have_lost_calls, progress_of
 from execution.core._principals import PERSON
@@ -12,7 +13,7 @@ from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState, AttemptSettlement, Phase
 
 ENDING: Final = "withdrawn"
-WITHDRAWN_BY_AGENT: Final = "withdrawn_by_agent"
+WITHDRAWN_BY_AGENT: Final = ErrorCode.WITHDRAWN_BY_AGENT
 _WITHOUT_EFFECT: Final = (AttemptSettlement.UNSENT, AttemptSettlement.REFUSED)
 
 

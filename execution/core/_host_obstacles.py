@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-FIREWALL: Final = "firewall_blocked"
-CHALLENGE: Final = "bot_challenge"
+from _remit.error_codes import ErrorCode
+
+FIREWALL: Final = ErrorCode.FIREWALL_BLOCKED
+CHALLENGE: Final = ErrorCode.BOT_CHALLENGE
 MAINTENANCE: Final = "site_maintenance"
 HOST_BUSY: Final = "host_busy"
-CACHED: Final = "cached_response"
-METHOD_BLOCKED: Final = "method_blocked"
-USERS_BLOCKED: Final = "users_route_blocked"
+CACHED: Final = ErrorCode.CACHED_RESPONSE
+METHOD_BLOCKED: Final = ErrorCode.METHOD_BLOCKED
+USERS_BLOCKED: Final = ErrorCode.USERS_ROUTE_BLOCKED
 UNSTORABLE: Final = "unstorable_characters"
 
 HOST_OUTAGES: Final = {

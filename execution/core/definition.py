@@ -28,6 +28,8 @@ from execution.core.states import EffectClass, ResendPolicy
 
 P = TypeVar("P")
 _NAME: Final = re.compile(r"[A-Z][A-Z0-9_]{2,63}")
+APPROVAL_TTL_S: Final = 72 * 3_600.0
+"""How long a request waits for approval by default."""
 
 
 class UnsafeDefinition(ValueError):
@@ -274,7 +276,7 @@ class SagaDefinition(Generic[P]):
     target: str
     decision: str = ""
     deadline_s: float = 7 * 86_400.0
-    approval_ttl_s: float = 72 * 3_600.0
+    approval_ttl_s: float = APPROVAL_TTL_S
     max_lateness_s: float = 3_600.0
     past: str = "done"
     takes_down: bool = False

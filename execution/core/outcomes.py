@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, TypeVar
 
+from _remit.error_codes import ErrorCode
+
 T = TypeVar("T")
 REPLACES_VERSION: Final = "replaces_version"
 """A key in the `Receipt.data` of a step that writes to the pivot's object again. Its value is the pivot's version, and
@@ -23,9 +25,9 @@ VERSION_SET_BY: Final = "version_set_by"
 """A key in the `Receipt.data` of a gate that names such a step in advance, so that later commands wait for it."""
 PENDING: Final = "pending"
 """The code of a step whose work the system has accepted but not finished."""
-IN_PROGRESS: Final = "in_progress"
+IN_PROGRESS: Final = ErrorCode.IN_PROGRESS
 """The code of a write that found an earlier request with its idempotency key still running."""
-STILL_WORKING: Final = "no_answer_yet"
+STILL_WORKING: Final = ErrorCode.NO_ANSWER_YET
 """The code of a write whose deadline has passed while its system reported progress."""
 
 
@@ -149,10 +151,12 @@ class Absent(ExplainedOutcome):
     receipt: Receipt | None = None
 
 
-BASE_CHANGED: Final = "base_changed"
+BASE_CHANGED: Final = ErrorCode.BASE_CHANGED
 """The conflict code of a change that was derived from an earlier state of its object. Only a new proposal can apply it
 to the current state, so the step fails without a review unless one of its own attempts may have caused the change."""
-NO_BASE: Final = frozenset({BASE_CHANGED, "gone", "trashed", "slug_taken", "marker_without_attempt"})
+NO_BASE: Final = frozenset(
+    {BASE_CHANGED, ErrorCode.GONE, ErrorCode.TRASHED, ErrorCode.SLUG_TAKEN, ErrorCode.MARKER_WITHOUT_ATTEMPT}
+)
 """Conflict codes for which there is no object of ours to rebase on."""
 
 

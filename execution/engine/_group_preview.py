@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import report_progress
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
@@ -40,7 +41,7 @@ DAMAGED: Final = "plan_damaged"
 CHANGED: Final = "changed_since_preview"
 OTHER_DIFF: Final = "other_diff"
 NOTHING_READ: Final = Receipt(resource_id="")
-_ALWAYS_FATAL: Final = frozenset({"tool_turned_off", "tool_schema_changed", *REFUSALS})
+_ALWAYS_FATAL: Final = frozenset({ErrorCode.TOOL_TURNED_OFF, ErrorCode.TOOL_SCHEMA_CHANGED, *REFUSALS})
 """No earlier call can make these checks pass."""
 _UNCHECKED: Final = (
     "The check {name} {what} now. It runs again at this call's turn, and what it reads then is not shown."

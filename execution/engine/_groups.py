@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, assert_never
 
+from _remit.error_codes import ErrorCode
 from execution.admission._call_intake import CallIntake
 from execution.admission._groups import StoredCall, argument_pointer, as_own_run
 from execution.admission._insertion import locks_to_admit
@@ -264,7 +265,7 @@ def _with_failure(draft: UnitOfWork, now: _Situation) -> Progress:
         return progress
     if draft.root.ending is None:
         code = groups.error_code_of(call)
-        draft.set(draft.root.command_id, ending="revoked" if code == "revoked" else "failed", error_code=code)
+        draft.set(draft.root.command_id, ending="revoked" if code == ErrorCode.REVOKED else "failed", error_code=code)
     return replace(progress, failed_at=len(progress.calls)) if outcome is Outcome.FAILED else progress
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.group_ending import review_restored_group
 from execution.core._plans.groups import is_group
 from execution.core.command import Attempt, SagaState
@@ -27,7 +28,7 @@ from execution.store.errors import Stale
 from execution.store.incarnation import begin_incarnation
 from execution.store.writer import Store
 
-RESTORED: Final = "journal_restored"
+RESTORED: Final = ErrorCode.JOURNAL_RESTORED
 """The code with which a ruling from before the restore is rejected."""
 BATCH: Final = 200
 TRIES: Final = 20

@@ -24,6 +24,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import reported_progress, since_last_batch
 from execution.core._decisions import decide
@@ -218,7 +219,7 @@ async def _prepare_and_send(leased: LeasedSaga, command_id: str) -> Next:
             await env.performer.close(prepared)
         if next_action is not None:
             return next_action
-    return await _record_unsent(leased, command_id, Unsent(code="send_budget"), None)
+    return await _record_unsent(leased, command_id, Unsent(code=ErrorCode.SEND_BUDGET), None)
 
 
 async def _probe_before_write(leased: LeasedSaga, command_id: str, action: Action[Ports]) -> Refused | None:
@@ -277,7 +278,7 @@ def _choose_request(leased: LeasedSaga, command_id: str) -> Forward[Ports] | Non
     action = leased.action(command_id)
     if not _has_landed(leased.saga, command_id):
         return action.forward
-    is_partial = leased.saga.member(command_id).error_code == "incomplete"
+    is_partial = leased.saga.member(command_id).error_code == ErrorCode.INCOMPLETE
     if is_partial and action.complete is not None:
         return action.complete
     return action.mend
@@ -642,9 +643,9 @@ async def _settle_missed_send_budget(leased: LeasedSaga, attempt: Attempt) -> No
     command_id = attempt.command_id
 
     def journal_result(draft: UnitOfWork) -> None:
-        settle_attempt(draft, attempt, Unsent(code="send_budget"))
+        settle_attempt(draft, attempt, Unsent(code=ErrorCode.SEND_BUDGET))
         back_to_dispatching = StepDecision(
-            moves=(Trigger.NOT_APPLIED, Trigger.DUE, Trigger.CLAIMED), code="send_budget"
+            moves=(Trigger.NOT_APPLIED, Trigger.DUE, Trigger.CLAIMED), code=ErrorCode.SEND_BUDGET
         )
         apply_decision(draft, command_id, back_to_dispatching, leased.decision_context(draft.saga))
         draft.set(command_id, attempt_count=draft.row(command_id).attempt_count - 1)
@@ -653,7 +654,7 @@ async def _settle_missed_send_budget(leased: LeasedSaga, attempt: Attempt) -> No
         await leased.commit(journal_result, fold=False)
     except (LeaseLost, StoreError):
         # Only this worker knows that nothing was sent. Recording it spares the next owner an unknown outcome.
-        await record_late_result(leased.env, attempt, Unsent(code="send_budget"), None)
+        await record_late_result(leased.env, attempt, Unsent(code=ErrorCode.SEND_BUDGET), None)
         raise
 
 

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -485,15 +486,15 @@ def _handle_revocation(leased: LeasedSaga, draft: UnitOfWork, command_id: str, b
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     if draft.root.phase is Phase.PRE_PIVOT:
         # With an ending set, `advance` starts no further step and compensates the completed ones.
-        draft.set(draft.root.command_id, ending="revoked", error_code="revoked")
+        draft.set(draft.root.command_id, ending="revoked", error_code=ErrorCode.REVOKED)
         return
     if draft.saga.open_attempts(command_id):
         # An attempt from before the revocation may have landed, so the step cannot be reported as failed yet.
         _reconcile_without_resending(leased, draft, command_id)
         return
-    draft.move(command_id, Trigger.GIVEN_UP, {"code": "revoked"})
+    draft.move(command_id, Trigger.GIVEN_UP, {"code": ErrorCode.REVOKED})
     draft.move(command_id, Trigger.PERSON_NEEDED)
-    draft.set(command_id, error_class=FailureClass.BUSINESS, error_code="revoked")
+    draft.set(command_id, error_class=FailureClass.BUSINESS, error_code=ErrorCode.REVOKED)
     open_review(draft, command_id, ReviewKind.REVOKED_AFTER_PIVOT, body, leased.decision_context(draft.saga))
 
 

@@ -13,6 +13,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import CeilingReached, NoProgress, progress_limit
 from _remit.timeouts import timeout
 from execution.core._calls.preview_limit import CEILING_S, TOO_LARGE, TOO_LARGE_MESSAGE
@@ -75,13 +76,13 @@ async def _call_adapter(
     except Unprepared as error:
         return error
     except NoProgress:
-        return _AdapterError(code="deadline", was_silent=True)
+        return _AdapterError(code=ErrorCode.DEADLINE, was_silent=True)
     except CeilingReached:
         if what in ("check", "prepare"):  # the system is up, so waiting as in an outage would not help
             return Unprepared(FailureClass.TRANSIENT, TOO_LARGE, message=TOO_LARGE_MESSAGE)
-        return _AdapterError(code="deadline")
+        return _AdapterError(code=ErrorCode.DEADLINE)
     except TimeoutError:
-        return _AdapterError(code="deadline")
+        return _AdapterError(code=ErrorCode.DEADLINE)
     except Exception as error:  # the one place where anything an adapter raises becomes an answer
         if isinstance(error, StoreUnavailable) and what in _BEFORE_THE_FENCE:
             raise
@@ -119,7 +120,7 @@ class Performer:
                 failure=made.failure, code=made.code, retry_after_s=made.retry_after_s, **explanation_fields(made)
             )
         if isinstance(made, _AdapterError):
-            failure = FailureClass.TRANSIENT if made.code == "deadline" else FailureClass.PERMANENT
+            failure = FailureClass.TRANSIENT if made.code == ErrorCode.DEADLINE else FailureClass.PERMANENT
             return Refused(failure=failure, code=f"prepare_{made.code}")
         return made
 

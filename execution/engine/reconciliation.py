@@ -23,6 +23,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions import decide
 from execution.core._decisions.apply import (
     apply_decision,
@@ -370,7 +371,7 @@ def _drift_finding(row: Command, result: LookupResult | None) -> _Finding | None
         case Present(rows=rows) if rows > 1:
             return ReviewKind.DUPLICATE, {"code": "several_rows", **_duplicate_facts(row, result)}
         case Absent():
-            return ReviewKind.DRIFT, {"code": "effect_vanished"}
+            return ReviewKind.DRIFT, {"code": ErrorCode.EFFECT_VANISHED}
         case Foreign(code=code, difference=difference):
             return ReviewKind.DRIFT, {"code": code, "difference": list(difference)}
         case CannotTell(code=code):

@@ -11,6 +11,7 @@ import logging
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._decisions.apply import (
     REBASED,
@@ -60,7 +61,7 @@ from execution.policy import signed_acts
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 _LOG: Final = logging.getLogger("remit.rulings")
-NOT_QUIESCENT: Final = "not_quiescent"
+NOT_QUIESCENT: Final = ErrorCode.NOT_QUIESCENT
 
 
 async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
@@ -153,7 +154,7 @@ def ruling_objection(
         return None
     if _ends_the_saga(row, review):
         may = draft.root.phase is Phase.PRE_PIVOT or _guards_only_notifications(draft, row)
-        return None if may and not draft.root.is_terminal else "too_late"
+        return None if may and not draft.root.is_terminal else ErrorCode.TOO_LATE
     if is_untried_compensation(review, row):
         return "not_seen_gone" if review.verdict == Verdict.PRESENT and not isinstance(sighting, Absent) else None
     if row.state is not State.NEEDS_REVIEW:

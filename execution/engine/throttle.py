@@ -18,6 +18,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.bus.fair_queue import FairQueue
 from execution.core._calls.readings import WRITE_NOT_SHOWN
 from execution.core._decisions.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
@@ -40,13 +41,28 @@ RETRY_AFTER_MAX_S: Final = 3_600.0
 FULL_FOR: Final = 4.0
 FULL_MAX_S: Final = 60.0
 """The longest delay for a command that finds the queue full."""
-_NEVER_LEFT: Final = frozenset({"send_budget", "no_connection"})
+_NEVER_LEFT: Final = frozenset({ErrorCode.SEND_BUDGET, ErrorCode.NO_CONNECTION})
 """Local failures, which say nothing about the system."""
 _ANSWERED: Final = frozenset(
-    {"not_authorised", "not_permitted", "table_missing", "table_differs", "lookup_partial_match", WRITE_NOT_SHOWN}
+    {
+        ErrorCode.NOT_AUTHORISED,
+        ErrorCode.NOT_PERMITTED,
+        ErrorCode.TABLE_MISSING,
+        ErrorCode.TABLE_DIFFERS,
+        ErrorCode.LOOKUP_PARTIAL_MATCH,
+        WRITE_NOT_SHOWN,
+    }
 )
 """Read errors and inconclusive lookups that show the system to be up."""
-_ONE_REQUEST: Final = frozenset({"recipient_deferred", "raced", "not_yet_visible", "altered_on_the_way", "http_500"})
+_ONE_REQUEST: Final = frozenset(
+    {
+        ErrorCode.RECIPIENT_DEFERRED,
+        ErrorCode.RACED,
+        ErrorCode.NOT_YET_VISIBLE,
+        ErrorCode.ALTERED_ON_THE_WAY,
+        ErrorCode.HTTP_500,
+    }
+)
 """Failures that one command can cause again and again on a healthy system."""
 _ABOUT_THE_REQUEST: Final = re.compile(
     r"not_authorised|tool_error|error_in_response|user_errors|result_id_missing|answer_too_large|http_4\d\d"
@@ -260,11 +276,14 @@ class Throttle:
             seen = Absent()  # the system responded, and only this command has to wait
         self._announce_result(system, seen)
         match seen:
-            case Refused(code="rate_limited", retry_after_s=wait) | CannotTell(code="rate_limited", retry_after_s=wait):
+            case (
+                Refused(code=ErrorCode.RATE_LIMITED, retry_after_s=wait)
+                | CannotTell(code=ErrorCode.RATE_LIMITED, retry_after_s=wait)
+            ):
                 at.writes_failing = isinstance(seen, Refused)
-                self._pause_system(at, system, "rate_limited", wait)
+                self._pause_system(at, system, ErrorCode.RATE_LIMITED, wait)
             case Refused(retry_after_s=float(wait)) | CannotTell(retry_after_s=float(wait)):
-                self._pause_system(at, system, "busy", wait)
+                self._pause_system(at, system, ErrorCode.BUSY, wait)
             case None | CannotTell(unasked=True):
                 pass  # no request was made
             case Unsent(code=code) if code in _NEVER_LEFT:
@@ -313,7 +332,7 @@ class Throttle:
     def _record_no_response(self, at: _SystemState, system: str) -> None:
         at.silent += 1
         if at.silent >= at.rules.silent:
-            self._pause_system(at, system, "no_answer", None)
+            self._pause_system(at, system, ErrorCode.NO_ANSWER, None)
 
     def _pause_system(self, at: _SystemState, system: str, code: str, asked_s: float | None) -> None:
         """Pause the system for as long as it asked, or with backoff. One probe is allowed afterwards."""
@@ -369,7 +388,7 @@ class Throttle:
             at = self._system_state(name)
             if at.closed is None or found.until_ms > at.closed.until_ms:
                 at.closed, at.limit, at.probing = found, 1, True
-                if self._shared is not None and found.code == "no_answer":  # one failed probe renews the pause
+                if self._shared is not None and found.code == ErrorCode.NO_ANSWER:  # one failed probe renews the pause
                     at.silent, at.pauses = at.rules.silent, min(at.pauses + 1, 16)
                 self._reject_waiters(at, name)
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final, NamedTuple, assert_never
 
+from _remit.error_codes import ErrorCode
 from execution.core._person import access_signers_of, person_of, repeat_requester_of, undo_requester_of
 from execution.core._principals import PERSON
 from execution.core._reviews.verdicts import FINDINGS
@@ -25,12 +26,12 @@ from execution.policy._people import (
     systems_of,
 )
 
-ROLE_MISSING: Final = "role_missing"
-OUTSIDE_LIMITS: Final = "outside_limits"
+ROLE_MISSING: Final = ErrorCode.ROLE_MISSING
+OUTSIDE_LIMITS: Final = ErrorCode.OUTSIDE_LIMITS
 ACCESS_ENDED: Final = "access_ended"
-NO_EMERGENCY_ACCESS: Final = "no_emergency_access"
-SIGNED_ACCESS: Final = "signed_access"
-OWN_CHANGE: Final = frozenset({"own_agent", "own_undo", "own_repeat", SIGNED_ACCESS})
+NO_EMERGENCY_ACCESS: Final = ErrorCode.NO_EMERGENCY_ACCESS
+SIGNED_ACCESS: Final = ErrorCode.SIGNED_ACCESS
+OWN_CHANGE: Final = frozenset({ErrorCode.OWN_AGENT, ErrorCode.OWN_UNDO, ErrorCode.OWN_REPEAT, SIGNED_ACCESS})
 """The refusals of someone who had a part in asking for the write."""
 CONNECT_OWN_AGENT: Final = "connect own agent"
 """Stands for the `use` role among a person's permitted verbs."""
@@ -101,9 +102,9 @@ def approver_refusal(approvers: Approvers, name: str, root: Command, *, is_emerg
     """Like `refusal` for an approval, among people who are known to have the approve role."""
     approver = approvers.get(name)
     if is_in_chain(names_and_aliases(name, approvers), barred_chain(root)):
-        return "proposer_cannot_approve"
+        return ErrorCode.PROPOSER_CANNOT_APPROVE
     if approver is None:
-        return "unknown_approver"
+        return ErrorCode.UNKNOWN_APPROVER
     if approver.has_ended:
         return ACCESS_ENDED
     if is_emergency and not approver.has_emergency_access:
@@ -125,11 +126,15 @@ def ownership_refusal(people: Approvers, name: str, root: Command) -> str | None
 def _who_asked(root: Command, person: Approver) -> list[tuple[str, str]]:
     """An undo is its requester's alone. Whoever signed an agent's access may hold its token, whatever its name."""
     if requester := undo_requester_of(root):
-        return [("own_undo", requester)]
+        return [(ErrorCode.OWN_UNDO, requester)]
     owner = person_of(root)
     is_confirmed = (owner, root.decision_id) in person.confirmed_access
     signers = () if is_confirmed else access_signers_of(root)
-    return [("own_agent", owner), ("own_repeat", repeat_requester_of(root)), *((SIGNED_ACCESS, s) for s in signers)]
+    return [
+        (ErrorCode.OWN_AGENT, owner),
+        (ErrorCode.OWN_REPEAT, repeat_requester_of(root)),
+        *((SIGNED_ACCESS, s) for s in signers),
+    ]
 
 
 def ruling_action(root: Command, review: Review, verdict: str | None) -> Action:

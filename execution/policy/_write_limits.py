@@ -11,13 +11,14 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import NO_LIMITS, AccessLimits, common_names
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.core.command import Command
 from execution.core.outcomes import Receipt
 
-OUTSIDE_ACCESS: Final = "outside_access"
+OUTSIDE_ACCESS: Final = ErrorCode.OUTSIDE_ACCESS
 TABLES_FACT: Final = "tables"
 TABLES_PARAMETER: Final = "tables"
 """Among a command's parameters, the tables that its token may change, for each system with such a limit."""

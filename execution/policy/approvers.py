@@ -19,6 +19,7 @@ import logging
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._decisions.apply import gate_of, step_of
@@ -135,10 +136,10 @@ def approval_problem(approval: Approval, saga: SagaState, approvers: Approvers) 
         if problem is not None:
             return problem
     if not matches_shown_text(approval):
-        return "not_what_was_shown"
+        return ErrorCode.NOT_WHAT_WAS_SHOWN
     signers = [name for name, _ in approval.given]
     if len(distinct_approvers(signers, approvers)) < len(signers):
-        return "same_person"
+        return ErrorCode.SAME_PERSON
     # The count is also read from the signed text, so lowering it in the command's row gains nothing.
     needed_count = max(approvers_needed(saga), _signed_approver_count(approval))
     # This comes last, because `add_signature` takes it to mean that everything else is valid.
@@ -181,7 +182,7 @@ def _approver_problem(
     # The statement is rebuilt from the request, so a signature that was copied from another request does not verify.
     statement = approval_statement(approval, name, emergency_reason=emergency_reason, run_at_ms=run_at_ms)
     if not approvers[name].has_signed(APPROVAL_DOMAIN + statement, signature):
-        return "bad_signature"
+        return ErrorCode.BAD_SIGNATURE
     return refusal
 
 
@@ -253,7 +254,7 @@ def _high_risk_violation(approval: Approval, saga: SagaState, approvers: Approve
         return TOO_FEW
     names = [alias for name, _ in approval.given for alias in names_and_aliases(name, approvers)]
     if is_in_chain(names, delegation_chain(saga.root)):
-        return "proposer_cannot_approve"
+        return ErrorCode.PROPOSER_CANNOT_APPROVE
     return None
 
 
@@ -305,7 +306,7 @@ def _approval_or_plan_problem(
         if problem:
             return problem
     if not _matches_plan(approval, saga, gate):
-        return "not_what_was_shown"
+        return ErrorCode.NOT_WHAT_WAS_SHOWN
     return None
 
 

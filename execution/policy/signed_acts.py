@@ -10,6 +10,7 @@ import hashlib
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, OperatorKey, sign_act
 from execution.core._decisions.duplicates import duplicates_as_facts
@@ -50,12 +51,12 @@ def signature_problem(act: OperatorAct, believed: Approvers) -> str | None:
     known = believed.get(act.by)
     if known is None:
         return "unknown_operator"
-    return None if known.has_signed(ACT_DOMAIN + act_statement(act), act.signature) else "bad_signature"
+    return None if known.has_signed(ACT_DOMAIN + act_statement(act), act.signature) else ErrorCode.BAD_SIGNATURE
 
 
 def act_refusal(act: OperatorAct, operators: Approvers) -> str | None:
     """Return why a worker must refuse the act (a code from `signature_problem`, or role_missing), or None."""
-    return signature_problem(act, operators) or (None if act.verb in operators[act.by].may else "role_missing")
+    return signature_problem(act, operators) or (None if act.verb in operators[act.by].may else ErrorCode.ROLE_MISSING)
 
 
 def ruling_act(review_id: str, *, by: str, at_ms: int, signature: str = "", **what: Any) -> OperatorAct:

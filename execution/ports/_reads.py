@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from execution.core._calls.read_names import BASE_PREFIX as BASE_PREFIX
+from execution.core._calls.tools import BASE_PREFIX as BASE_PREFIX
 from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from execution.core.definition import APPROVAL_TTL_S
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.sagas._purge_urls import BATCHES_MAX, max_batch_count
 
@@ -69,6 +70,6 @@ class PublishSettings:
     mail: bool = False
     mail_domain: str = "remit.invalid"
     policy_version: str = "1"
-    approval_ttl_s: float = 72 * 3_600.0
+    approval_ttl_s: float = APPROVAL_TTL_S
     deadline_s: float = 7 * 86_400.0
     max_lateness_s: float = 3_600.0

@@ -7,6 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
+from execution.core.definition import APPROVAL_TTL_S
 from execution.simulation.network import OUTAGE_ERRORS, FaultRates, Outage, SystemLimits
 from execution.simulation.scenario import (
     BLOG,
@@ -435,7 +436,7 @@ def scenario_with_outage(outage: Outage | None, seed: int = 0) -> Scenario:
         pulls=True,
         offers=(replace(fault_free_scenario("").offers[0], image=True),),
         deadline_s=7 * 86_400.0,
-        approval_ttl_s=72 * 3_600.0,
+        approval_ttl_s=APPROVAL_TTL_S,
         outage=outage,
         faults_until_s=30.0 + (outage.seconds if outage else 0.0),
     )

@@ -14,6 +14,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import ClassVar
 
+from _remit.error_codes import ErrorCode
+
 
 class StoreError(Exception):
     """Base class of store errors. `code` is stable; `what` says what is wrong, `fix` what to do about it."""
@@ -114,13 +116,13 @@ class StoreClosed(StoreError):
 class StoreTooNew(StoreError):
     """The database's schema is from a later release."""
 
-    code = "store_too_new"
+    code = ErrorCode.STORE_TOO_NEW
 
 
 class StoreTooOld(StoreError):
     """The database's schema is from an earlier release."""
 
-    code = "store_too_old"
+    code = ErrorCode.STORE_TOO_OLD
 
 
 class StoreUnusable(StoreError):

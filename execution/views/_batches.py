@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import (
     Progress,
     has_left_some_for_later,
@@ -36,9 +37,8 @@ _ADVICE: Final = (
     "Ask the user whether to undo it or to finish it. To finish it, propose a change of only the rest, because a "
     "repeat would start again from the beginning."
 )
-_UNDONE_AFTER_BACKUP: Final = "already_undone"
 _CAUSES: Final = {
-    _UNDONE_AFTER_BACKUP: "An undo that the restored journal lacks has reversed some or all of that.",
+    ErrorCode.ALREADY_UNDONE: "An undo that the restored journal lacks has reversed some or all of that.",
     "cancelled": "It was cancelled.",
     "revoked": "Its authorization was revoked.",
     "abandoned": "An administrator abandoned it.",
@@ -148,7 +148,7 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
         cause = "An approver rejected it."
     remains = "The finished batches stay in effect."
     advice = None if view.undoes or view.undone_by else _ADVICE
-    if code == _UNDONE_AFTER_BACKUP:
+    if code == ErrorCode.ALREADY_UNDONE:
         remains = "Another undo reverses whatever is left."
         advice = None
     if undoes(saga.root):

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.core._decisions.outage import (
     CREDENTIALS_REJECTED,
@@ -22,10 +23,20 @@ from execution.text.timestamps import format_timestamp
 from execution.views.causes import explain_transport_error
 from execution.views.outages import NOT_STARTING, describe_outage, outage_advice
 
-WEBHOOK_FAILING: Final = "webhook_failing"
-_LOGIN_CODES: Final = CREDENTIALS_REJECTED | {LOGIN_REFUSED, "sign_in_not_configured", "scope_not_configured"}
+WEBHOOK_FAILING: Final = ErrorCode.WEBHOOK_FAILING
+_LOGIN_CODES: Final = CREDENTIALS_REJECTED | {
+    LOGIN_REFUSED,
+    ErrorCode.SIGN_IN_NOT_CONFIGURED,
+    ErrorCode.SCOPE_NOT_CONFIGURED,
+}
 _SLOW_CODES: Final = re.compile(r"(\w+_)?(busy|deadline|slow)|rate_limited|in_progress|no_answer_in_time")
-_LASTING_OBSTACLES: Final = (*NOT_STARTING, CHALLENGE, CACHED, "certificate_invalid", "proxy_login_refused")
+_LASTING_OBSTACLES: Final = (
+    *NOT_STARTING,
+    CHALLENGE,
+    CACHED,
+    ErrorCode.CERTIFICATE_INVALID,
+    ErrorCode.PROXY_LOGIN_REFUSED,
+)
 
 
 class ConditionState(StrEnum):

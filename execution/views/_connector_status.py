@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog, UndoOutlook
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import PreviewData
@@ -20,8 +21,6 @@ from execution.views._change_lists import count_changes, signed_changes
 from execution.views.messages import WORKING
 
 _PREVIEWING: Final = "Remit is preparing the preview, and has changed nothing."
-_CHANGED: Final = "current_value_changed"
-_OUTSIDE_ACCESS: Final = "outside_access"
 _ASK_FOR_ACCESS: Final = "Tell the user why. Propose it again only after an administrator has allowed it."
 _CORRECT: Final = "Correct the call as the system's message says, and propose it again."
 _READ_AGAIN: Final = "Read the current state. If the change is still right, propose it again for a new approval."
@@ -47,13 +46,13 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
     if view.ending == "completed":  # "verified" alone suggests more, such as a finished rollout
         return view.with_message(replace(message, outcome=_STORED)) if message.is_completion else view
     was_refused = view.ending == "failed" and outcome_of(saga) is Outcome.FAILED
-    if not was_refused or not (view.messages or view.error_code == _CHANGED):
+    if not was_refused or not (view.messages or view.error_code == ErrorCode.CURRENT_VALUE_CHANGED):
         return view
     if undoes(saga.root):
         return replace(view, revision_advice=_NOT_UNDONE)
-    if view.error_code == _CHANGED:
+    if view.error_code == ErrorCode.CURRENT_VALUE_CHANGED:
         return replace(view, next_action="fix_input", revision_advice=_READ_AGAIN)
-    if view.error_code == _OUTSIDE_ACCESS:
+    if view.error_code == ErrorCode.OUTSIDE_ACCESS:
         view = view.with_outcome("was refused, because the agent's access does not allow it", "Nothing was changed.")
         return replace(view, next_action="stop", revision_advice=_ASK_FOR_ACCESS)
     if view.error_code == TOO_LARGE:

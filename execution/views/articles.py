@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import UNDOES
 from execution.core._host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
@@ -63,7 +64,9 @@ _PROBLEMS: Final = {
 }
 """Used when a code comes without a sentence of its own."""
 
-_NOT_INPUT_ERRORS: Final = frozenset({"cannot_edit_pages", "still_published", "markup_stripped"})
+_NOT_INPUT_ERRORS: Final = frozenset(
+    {ErrorCode.CANNOT_EDIT_PAGES, ErrorCode.STILL_PUBLISHED, ErrorCode.MARKUP_STRIPPED}
+)
 CORRECTABLE: Final = frozenset(_PROBLEMS)
 PAGE_VERIFIED: Final = "verified"
 _PAGE_GAPS: Final = {
@@ -76,7 +79,7 @@ _PAGE_GAPS: Final = {
     "altered": "the site stored something other than what was approved",
     "differs": "its public page differs from the approved article",
 }
-PUBLIC: Final = "live"
+PUBLIC: Final = ErrorCode.LIVE
 """The error code of a compensation that found its draft published by someone else."""
 _LOSSES: Final = "the site drops or changes part of it (see the warnings)"
 _DESCRIPTION_LOST: Final = (
@@ -147,7 +150,7 @@ class ArticlePresenter(Presenter):
         return _SAVED.get(non_public_status(self.saga), "applied" if keeps_status else past)
 
     def explain(self, code: str | None) -> str:
-        if code == "base_changed" and _frozen_plan(self.saga).get("left"):
+        if code == ErrorCode.BASE_CHANGED and _frozen_plan(self.saga).get("left"):
             return _FAILURES["changed_since"]
         return _FAILURES.get(code or "", "")
 
@@ -182,10 +185,10 @@ class ArticlePresenter(Presenter):
             after = review or ("" if root.ending else waits)
             return StatusMessage("was made public by someone who published its draft in WordPress", activity=after)
         if not root.is_terminal:
-            if any(row.effect_class is EffectClass.PIVOT and row.error_code == "incomplete" for row in rows):
+            if any(row.effect_class is EffectClass.PIVOT and row.error_code == ErrorCode.INCOMPLETE for row in rows):
                 return StatusMessage("is on the site, but some fields are missing", activity="Remit is adding them.")
             return None
-        if root.error_code == "still_published":
+        if root.error_code == ErrorCode.STILL_PUBLISHED:
             advice = "To change it, propose the next version."
             return StatusMessage("was not repeated, because its post still exists", (advice,))
         if any(row.compensates and row.state is State.FAILED and row.error_code == PUBLIC for row in rows):
@@ -254,7 +257,7 @@ def ending_findings(conn: Connection, saga: SagaState) -> Findings:
     gate = next((row for row in saga.members if row.kind is CommandKind.GATE and code and row.error_code == code), None)
     events = () if gate is None else journal.events_of_types(conn, gate.command_id, (FactType.FINDINGS,))
     findings = json.loads(events[-1].body)["findings"] if events else ()
-    return tuple(_slug_advice(conn, saga, each) if each["code"] == "slug_taken" else each for each in findings)
+    return tuple(_slug_advice(conn, saga, each) if each["code"] == ErrorCode.SLUG_TAKEN else each for each in findings)
 
 
 def _slug_advice(conn: Connection, saga: SagaState, finding: Mapping[str, str]) -> Mapping[str, str]:

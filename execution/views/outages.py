@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.apply import throttle_name
 from execution.core._decisions.outage import (
     BUSY,
@@ -30,12 +31,12 @@ _AUTOMATIC: Final = "Remit retries automatically."
 _MAY_BE_TOO_LARGE: Final = (
     f"{_AUTOMATIC} If other calls work, this one may be too large to preview. Withdraw it and split it."
 )
-_SIGN_IN_NEEDED: Final = "sign_in_not_configured"
-_SCOPE_NEEDED: Final = "scope_not_configured"
-NOT_STARTING: Final = ("connect_server_exited", "connect_folder_missing", "connect_program_missing")
-_SLOW_JOURNAL: Final = "journal_slow"
-_SLOW_CHECK: Final = "check_deadline"
-_CONNECTOR_CONDITIONS: Final = {
+NOT_STARTING: Final = (
+    ErrorCode.CONNECT_SERVER_EXITED,
+    ErrorCode.CONNECT_FOLDER_MISSING,
+    ErrorCode.CONNECT_PROGRAM_MISSING,
+)
+_CONNECTOR_CONDITIONS: Final[dict[str | None, str]] = {
     BUSY: "unavailable or busy",  # also the code of an `Unavailable` that names no condition
     UNREACHABLE: "unreachable",
     LOGIN_REFUSED: "refusing Remit's login",
@@ -84,8 +85,8 @@ def outage_cause(saga: SagaState, definition: SagaDefinition[Any] | None, row: C
     attempts = saga.attempts_of(row.command_id)
     last = next((attempt.code for attempt in reversed(attempts) if attempt.code), None)
     # A slow system can use up the send budget too, but only a slow fence leaves an attempt uncounted.
-    if last == "send_budget" and row.error_code in (None, last) and len(attempts) > row.attempt_count:
-        return "journal", _SLOW_JOURNAL
+    if last == ErrorCode.SEND_BUDGET and row.error_code in (None, last) and len(attempts) > row.attempt_count:
+        return "journal", ErrorCode.JOURNAL_SLOW
     return system_of(saga, definition, row), row.error_code
 
 
@@ -113,9 +114,9 @@ def systems_of_plan(root: Command) -> list[str]:
 
 def describe_outage(code: str | None) -> str:
     """Return what is wrong with the system, as it follows "is"."""
-    if code == _SLOW_JOURNAL:
+    if code == ErrorCode.JOURNAL_SLOW:
         return "too slow"
-    if code == _SLOW_CHECK:
+    if code == ErrorCode.CHECK_DEADLINE:
         return f"not responding in time ({code})"
     if code in _CONNECTOR_CONDITIONS:
         return _CONNECTOR_CONDITIONS[code]
@@ -125,9 +126,9 @@ def describe_outage(code: str | None) -> str:
         return "refusing DELETE, so the next try uses POST"
     if code == IN_PROGRESS:
         return "still processing the first request"
-    if code == _SIGN_IN_NEEDED:
+    if code == ErrorCode.SIGN_IN_NOT_CONFIGURED:
         return "asking for a new sign-in"
-    if code == _SCOPE_NEEDED:
+    if code == ErrorCode.SCOPE_NOT_CONFIGURED:
         return "asking for more OAuth scopes"
     if code in NOT_STARTING:
         return "not starting"
@@ -140,15 +141,15 @@ def describe_outage(code: str | None) -> str:
 
 def outage_advice(code: str | None) -> str:
     """Return what, if anything, an operator has to do."""
-    if code == _SLOW_JOURNAL:
+    if code == ErrorCode.JOURNAL_SLOW:
         return (
             f"{_AUTOMATIC} If this continues, an administrator should check the load on Remit's database and workers."
         )
-    if code == _SLOW_CHECK:
+    if code == ErrorCode.CHECK_DEADLINE:
         return _MAY_BE_TOO_LARGE
-    if code == _SIGN_IN_NEEDED:
+    if code == ErrorCode.SIGN_IN_NOT_CONFIGURED:
         return "Remit continues once an administrator runs `remit sign-in` for that server."
-    if code == _SCOPE_NEEDED:
+    if code == ErrorCode.SCOPE_NOT_CONFIGURED:
         return (
             "Remit continues once an administrator grants them, for a sign-in with `remit sign-in NAME --scope SCOPE`."
         )
@@ -156,12 +157,12 @@ def outage_advice(code: str | None) -> str:
         return f"{explain_transport_error(code)} Remit keeps trying."
     if code in (LOGIN_REFUSED, SYSTEM_CHANGED):
         return "Remit continues once an administrator corrects the cause, which `remit doctor` shows."
-    if code == "not_authorised":
+    if code == ErrorCode.NOT_AUTHORISED:
         return "Remit continues once an administrator grants the missing permission or corrects the secret file."
     if code in CREDENTIALS_REJECTED:
         return "Remit continues once an administrator corrects the secret file."
     if code and is_misconfigured(code):
         return "Remit continues once an administrator restores its section in remit.toml and restarts the worker."
-    if code in ("lookup_raised", "probe_raised"):
+    if code in (ErrorCode.LOOKUP_RAISED, ErrorCode.PROBE_RAISED):
         return f"{_AUTOMATIC} The tool's code raised an exception, so an administrator should check the worker's log."
     return _AUTOMATIC

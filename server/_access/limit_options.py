@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server.exits import CommandFailed, ExitCode
 
@@ -135,4 +136,4 @@ def systems_with_tables(at: Installation) -> list[str]:
 
 
 def _usage_error(message: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", message, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)

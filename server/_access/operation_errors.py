@@ -6,21 +6,22 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.policy._permissions import ACCESS_ENDED, OWN_CHANGE
 from server.exits import WHICH_COMMAND, CommandFailed, ExitCode
 
 _AUTH: Final = frozenset(
     {
-        "proposer_cannot_approve",
+        ErrorCode.PROPOSER_CANNOT_APPROVE,
         *OWN_CHANGE,
         ACCESS_ENDED,
-        "no_emergency_access",
-        "unknown_approver",
-        "bad_signature",
-        "not_what_was_shown",
-        "same_person",
-        "outside_limits",
+        ErrorCode.NO_EMERGENCY_ACCESS,
+        ErrorCode.UNKNOWN_APPROVER,
+        ErrorCode.BAD_SIGNATURE,
+        ErrorCode.NOT_WHAT_WAS_SHOWN,
+        ErrorCode.SAME_PERSON,
+        ErrorCode.OUTSIDE_LIMITS,
     }
 )
 _REFUSALS: Final = {

@@ -9,6 +9,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
 from execution.core._plans.groups import CALLS_MAX
@@ -47,7 +48,7 @@ def check_agent_name(settings: Settings, signer: str, agent: str) -> None:
         is_their_name = agent in (each.removeprefix(AGENT_PREFIX) for each in (name, *section.aliases))
         if name != signer and (is_their_agent or (is_their_name and not is_issuer)):
             message = f'The agent name "{agent}" belongs to {name}.'
-            raise CommandFailed("outside_limits", message, "Choose another name.", ExitCode.AUTH)
+            raise CommandFailed(ErrorCode.OUTSIDE_LIMITS, message, "Choose another name.", ExitCode.AUTH)
 
 
 def own_grants(settings: Settings, person: str) -> list[tuple[str, str]]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._reads import read_resource
 from capabilities.issuer import DecisionRecord, Permission
 from execution.catalog import Catalog
@@ -24,7 +25,7 @@ def read_scopes(*, no_reads: bool, drafts: bool, objects: Collection[str] = ()) 
     if drafts and (no_reads or set(objects) - {"*"}):
         other = "--no-reads" if no_reads else "--article"
         message = f"--read-drafts covers a whole site, so it cannot be combined with {other}."
-        raise CommandFailed("usage", message, "Remove one of the two options.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Remove one of the two options.", ExitCode.USAGE)
     return () if no_reads else (*DEFAULT_SCOPES, UNPUBLISHED_SCOPE) if drafts else DEFAULT_SCOPES
 
 

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CapabilityError
 from capabilities.keys import OperatorKey
 from execution.admin.operations import REASON_CHARS_MAX
@@ -105,7 +106,7 @@ async def _check_limits(at: Installation, name: str, command_id: str) -> None:
         return
     if name not in approvers_for(at.config.settings, (await saga_of(at, command_id)).root):
         said = f"{name} cannot decide on proposals for this system."
-        raise CommandFailed("outside_limits", said, "Ask another approver.", ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.OUTSIDE_LIMITS, said, "Ask another approver.", ExitCode.AUTH)
 
 
 def verify_act(at: Installation, act: OperatorAct) -> None:

@@ -6,6 +6,7 @@ lets writes continue, so an approver may only end a pause that is theirs alone.
 
 from __future__ import annotations
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from execution.core.events import FactType
 from execution.policy._permissions import Action
@@ -31,7 +32,7 @@ async def check_may_stop(at: Installation, name: str, verb: OperatorVerb, comman
     if others := await _paused_by(at, root.command_id) - {name}:
         problem = f"Nothing was changed: {' and '.join(sorted(others))} paused this change."
         fix = f"Ask {' or '.join(repairers) or 'an administrator'} to resume it."
-        raise CommandFailed("role_missing", problem, fix, ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.ROLE_MISSING, problem, fix, ExitCode.AUTH)
 
 
 async def _paused_by(at: Installation, root_id: str) -> set[str]:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import NO_LIMITS, AccessLimits
 from capabilities.details import SCHEDULE_S_MAX, GrantAction, IntentName, grant_action_named
 from capabilities.errors import IssueCode, IssueError, KeyFileError
@@ -246,7 +247,7 @@ def is_signed(decision: authority.StoredDecision, opened: OperatorAct | None, op
     if opened is None or (opened.verb, opened.by) != (OperatorVerb.DECISION_OPEN, decision.opened_by):
         return False
     refusal = signed_acts.act_refusal(opened, operators)
-    if refusal not in (None, "role_missing") or json.loads(opened.what) != signed_decision_fields(decision):
+    if refusal not in (None, ErrorCode.ROLE_MISSING) or json.loads(opened.what) != signed_decision_fields(decision):
         return False
     return refusal is None or _is_for_own_agent(decision, opened, operators)
 

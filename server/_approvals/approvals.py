@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
@@ -149,7 +150,7 @@ async def load_pending_approval(
 
 def _missing_arguments_error(command_id: str) -> CommandFailed:
     message = f"The arguments of {command_id} were erased or are damaged, so it cannot be approved."
-    return CommandFailed("artifact_missing", message, f"Cancel it with `remit cancel {command_id}`.")
+    return CommandFailed(ErrorCode.ARTIFACT_MISSING, message, f"Cancel it with `remit cancel {command_id}`.")
 
 
 async def load_last_request(at: Installation, saga: SagaState) -> RequestScreen | None:
@@ -277,7 +278,7 @@ async def _check_same_call_is_settled(at: Installation, saga: SagaState) -> None
     unknown_id = await at.store.read(lambda conn: unknown_with_same_values(conn, saga.root, at.clock.now_ms()))
     if unknown_id is not None:
         message = f"This cannot be approved yet: {unknown_id} made the same call, and its outcome is unknown."
-        raise CommandFailed("not_repeatable_yet", message, f"Settle that first. See `remit why {unknown_id}`.")
+        raise CommandFailed(ErrorCode.NOT_REPEATABLE_YET, message, f"Settle that first. See `remit why {unknown_id}`.")
 
 
 def _record_emergency(installation: Installation, root_id: str, name: str, reason: str, conn: Connection) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.waivers import can_be_waived
 from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._person import responsible_person
@@ -57,7 +58,7 @@ async def preview_again(at: Installation, shown: RequestScreen, operator: str, *
     command_id = shown.saga.root.command_id
     if operator not in approvers_for(at.config.settings, shown.saga.root):
         message = f"Operator {operator} cannot approve {command_id}, and so cannot preview it again."
-        raise CommandFailed("outside_limits", message, "Ask one of its approvers.", ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.OUTSIDE_LIMITS, message, "Ask one of its approvers.", ExitCode.AUTH)
     if obstacle := await new_preview_obstacle(at, shown):
         fix = "If it is no longer wanted, reject it."
         raise CommandFailed("not_previewed", f"It was not previewed again. {obstacle}", fix)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.run_later import missed_run_time_ms
 from execution.core._run_time import run_time_ms
 from execution.core.command import SagaState
@@ -54,4 +55,4 @@ def run_time_notes(saga: SagaState) -> list[str]:
 
 
 def _refusal(cause: str) -> CommandFailed:
-    return CommandFailed("usage", f"Nothing was approved: {cause}.", "", ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, f"Nothing was approved: {cause}.", "", ExitCode.USAGE)

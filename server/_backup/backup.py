@@ -25,6 +25,7 @@ from pydantic import BaseModel
 
 from _remit import files as _files
 from _remit import platform
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import PRIVATE_MODE, sync_to_disk
 from execution.store._maintenance import erased, snapshot
 from execution.text.timestamps import format_timestamp
@@ -81,7 +82,7 @@ def back_up(config: Config, destination: Path, check: Check) -> tuple[Path, Mani
     if os.path.lexists(target):
         raise CommandFailed("exists", f"{target} already exists.", "Choose a new file, or name a folder.")
     if target.is_relative_to(home) and not target.is_relative_to(home / "backups"):
-        raise CommandFailed("usage", f"{target} is inside the home.", "Name a file or folder outside it.")
+        raise CommandFailed(ErrorCode.USAGE, f"{target} is inside the home.", "Name a file or folder outside it.")
     with tempfile.TemporaryDirectory(prefix=".remit-backup-", dir=target.parent) as scratch:
         copy, packed, unpacked = (Path(scratch, name) for name in ("copy", "packed", "unpacked"))
         manifest = _copy_home(config, copy, now)

@@ -10,6 +10,7 @@ from typing import Final
 import tomlkit
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import replace_file
 from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
@@ -32,10 +33,10 @@ def target_url(config: Config, given: str | None) -> str:
     url = read_database_url(DatabaseSection.model_construct(url=given), config.home, "URL") if given else configured
     if url is None:
         fix = f"Pass the postgresql:// URL of an empty database, or export it as {DATABASE_URL_VARIABLE}."
-        raise CommandFailed("usage", "No PostgreSQL database is named.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "No PostgreSQL database is named.", fix, ExitCode.USAGE)
     if database_url(url.value) != database_url((configured or url).value):
         fix = f"Leave out the URL, or unset {DATABASE_URL_VARIABLE} and [database]."
-        raise CommandFailed("usage", "The URL differs from the configured database URL.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The URL differs from the configured database URL.", fix, ExitCode.USAGE)
     return url.value
 
 

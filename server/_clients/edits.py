@@ -11,6 +11,7 @@ from typing import Any, Literal
 import tomlkit
 from pydantic import BaseModel
 
+from _remit.error_codes import ErrorCode
 from server._clients.config import McpHost
 from server._clients.documents import Table, list_at, table_at
 from server._clients.files import _member_spans, _to_strict_json
@@ -51,7 +52,9 @@ def add_setting(file: ClientFile, setting: AddedSetting) -> AddedSetting:
         _edit_list(file, keys, setting.value, is_added=True)
     elif existing == len(keys) or not isinstance(current, dict):
         problem = f"{file.path} already sets {'.'.join(keys[:existing])} to another value."
-        raise CommandFailed("conflict", problem, f"Set {'.'.join(keys)} to {json.dumps(setting.value)} by hand.")
+        raise CommandFailed(
+            ErrorCode.CONFLICT, problem, f"Set {'.'.join(keys)} to {json.dumps(setting.value)} by hand."
+        )
     else:
         value = [setting.value] if setting.is_item else setting.value
         for key in reversed(keys[existing + 1 :]):

@@ -21,6 +21,7 @@ import tomlkit
 from tomlkit.items import InlineTable
 
 from _remit import files as _files
+from _remit.error_codes import ErrorCode
 from _remit.platform import POSIX
 from capabilities.keyfile import PRIVATE_MODE, create_private_file, replace_file
 from server._clients.config import SERVER, McpHost, _windows_launcher
@@ -67,7 +68,7 @@ def config_file_of(host: McpHost) -> Path:
     """Return the client's configuration file for all of this user's projects. Raises CommandFailed."""
     if not PROFILES[host].has_user_file:
         raise CommandFailed(
-            "usage", f"{host} has no standard configuration file.", "Add --install-in FILE.", ExitCode.USAGE
+            ErrorCode.USAGE, f"{host} has no standard configuration file.", "Add --install-in FILE.", ExitCode.USAGE
         )
     return PROFILES[host].user_file(_user_folders(host))
 

@@ -22,6 +22,7 @@ import tomlkit
 from tomlkit.exceptions import TOMLKitError
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server._clients.config import SERVER, McpHost
 from server._clients.documents import Table, list_at, table_at
@@ -151,7 +152,9 @@ class ClientFile:
         """Replace the file atomically. A link into a dotfiles repository stays intact."""
         file, text = self.path.resolve(), self.text.replace("\n", "\r\n") if self._has_crlf else self.text
         if (file.read_bytes() if file.exists() else b"") != self._saved:
-            raise CommandFailed("conflict", f"{file} was changed meanwhile.", "Quit the client and run this again.")
+            raise CommandFailed(
+                ErrorCode.CONFLICT, f"{file} was changed meanwhile.", "Quit the client and run this again."
+            )
         if self.is_disposable and not re.search(r"[^\s{}]", text):
             file.unlink(missing_ok=True)
             return

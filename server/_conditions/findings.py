@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.outage import CREDENTIALS_REJECTED, LOGIN_REFUSED, SYSTEM_CHANGED, is_outage
 from execution.store._fleet.conditions import CONTACT, ConditionReport
 from execution.text._plurals import list_first
@@ -14,7 +15,7 @@ from execution.views.causes import explain_transport_error
 from server.installation import Installation
 
 WORDPRESS: Final = "wordpress"
-SECRET_UNREADABLE: Final = "secret_unreadable"  # noqa: S105 (an error code)
+SECRET_UNREADABLE: Final = ErrorCode.SECRET_UNREADABLE
 TOOLS_NAMED_MAX: Final = 8
 _RESTART: Final = "then restart Remit."
 _OUTPUT: Final = "The worker's log, which `remit up` prints, has"

@@ -20,6 +20,7 @@ from typing import IO, Any, Final
 
 from pydantic import BaseModel
 
+from _remit.error_codes import ErrorCode
 from server._backup.backup import _unused_path
 from server._isolated.code import copy_code, run_as_root
 from server._setup.service_start import START_S, start_failure
@@ -211,10 +212,12 @@ class IsolatedService(SystemdUnit):
         record, previous = before.model_copy(update={"options": list(options)}), Path(f"{self._code}.previous")
         if agent != before.agent:
             raise CommandFailed(
-                "usage", f"This service is for the agent {before.agent}.", f"Add --agent {before.agent}."
+                ErrorCode.USAGE, f"This service is for the agent {before.agent}.", f"Add --agent {before.agent}."
             )
         if Path(__file__).is_relative_to(self._code):
-            raise CommandFailed("usage", "This is the service's own copy of Remit.", "Run the release to install.")
+            raise CommandFailed(
+                ErrorCode.USAGE, "This is the service's own copy of Remit.", "Run the release to install."
+            )
         with _readable_by_default(), ExitStack() as undo:
             _run_service_manager("systemctl", "stop", self.name)
             undo.callback(self._start, before)

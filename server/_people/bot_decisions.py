@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import AccessLimits
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused
@@ -72,7 +73,7 @@ async def cancel_proposals(at: Installation, decision_id: str, *, by: str, reaso
         try:
             await at.operations().cancel(root_id, operator=by, reason=reason, if_restored=True)
         except OperationRefused as error:
-            if error.code not in ("too_late", "already_ended"):
+            if error.code not in (ErrorCode.TOO_LATE, ErrorCode.ALREADY_ENDED):
                 raise
         else:
             cancelled.append(root_id)

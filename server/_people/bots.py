@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import ANY_TABLE, AccessLimits
 from capabilities._client_keys import new_client_key
 from capabilities.details import grant_action_named
@@ -155,7 +156,7 @@ def _unused_key_file(at: Installation, name: str) -> str:
     """Replacing the key of another client would lock it out, and let the bot sign in as that client."""
     file = f"clients/{name}.pem"
     if is_in_use(at.config.home, at.config.path(file)):
-        raise CommandFailed("usage", f"remit.toml already uses {file}.", "Choose another name.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"remit.toml already uses {file}.", "Choose another name.", ExitCode.USAGE)
     return file
 
 
@@ -216,13 +217,13 @@ async def prepare_new_secret(at: Installation, signer: str, name: str, overlap_s
     bot = await require_bot(at, name)
     if not bot.client.secret_sha256:
         fix = "To give it a secret, remove it, and add it again with --secret."
-        raise CommandFailed("usage", f"The bot {name} signs in with a key.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"The bot {name} signs in with a key.", fix, ExitCode.USAGE)
     if bot.status == ENDED:
         fix = f"Run `remit bot renew {name} --until 90d` first."
-        raise CommandFailed("usage", f"The access of {name} has ended.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"The access of {name} has ended.", fix, ExitCode.USAGE)
     if overlap_s > _OVERLAP_DAYS_MAX * 86_400:
         message = f"Two secrets can overlap for at most {_OVERLAP_DAYS_MAX} days."
-        raise CommandFailed("usage", message, "Use a shorter overlap.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Use a shorter overlap.", ExitCode.USAGE)
     # Whoever sees the secret can act as the bot. Signing its access again keeps them from approving its changes.
     change = await prepare_renewal(at, signer, name, LimitOptions())
     secret = new_client_secret()
@@ -294,15 +295,15 @@ def _check_new_bot(at: Installation, name: str, owner: str) -> None:
     settings = at.config.settings
     if not _NAME.fullmatch(name):
         fix = "Use at most 19 lower-case letters, digits and dashes."
-        raise CommandFailed("usage", f'Invalid name "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid name "{name}".', fix, ExitCode.USAGE)
     if name in settings.client:
         fix = f"Run `remit bot renew {name}` for more time. For a new key or scope, remove it first."
-        raise CommandFailed("usage", f"There is already a bot or client named {name}.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"There is already a bot or client named {name}.", fix, ExitCode.USAGE)
     _check_owner(settings, owner)
     other = AgentOwners(settings.operator, ()).of_external_agent(bot_agent(owner, name))
     if other != owner or name in settings.operator:
         message = f'The name "{name}" belongs to {name if other == owner else other}.'
-        raise CommandFailed("usage", message, "Choose another name.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Choose another name.", ExitCode.USAGE)
     if not is_writable(at.config.home):
         fix = "Run this as the owner of the Remit home."
         raise CommandFailed("config_not_writable", "Adding a bot needs write access to remit.toml.", fix)
@@ -320,7 +321,7 @@ def _parse_end_s(at: Installation, text: str) -> int:
     end_s = parse_end_s(text, now_s)
     if end_s > now_s + DAYS_MAX * 86_400:
         fix = "Use an earlier day, and `remit bot renew` later."
-        raise CommandFailed("usage", f"A bot's access lasts at most {DAYS_MAX} days.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"A bot's access lasts at most {DAYS_MAX} days.", fix, ExitCode.USAGE)
     return end_s
 
 
@@ -354,7 +355,7 @@ def _edit_sections(change: BotChange, document: Any, settings: Settings) -> None
 async def require_bot(at: Installation, name: str) -> Bot:
     found = next((each for each in await list_bots(at) if each.name == name), None)
     if found is None:
-        raise CommandFailed("usage", f'Unknown bot "{name}".', "Run `remit bot ls`.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Unknown bot "{name}".', "Run `remit bot ls`.", ExitCode.USAGE)
     return found
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.store._approvals import loosening_log
 from server._people.operator_config import edit_config
 from server._permissions.operators import named_operator
@@ -39,11 +40,11 @@ async def set_emergency_access(at: Installation, names: Sequence[str], *, allowe
 def _check_can_use_it(settings: Settings, people: Sequence[str]) -> None:
     if not settings.team.is_shared:
         said = "This server is not shared, so people can already approve their own agents' changes."
-        raise CommandFailed("usage", said, "To share it, run `remit up --url URL`.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, said, "To share it, run `remit up --url URL`.", ExitCode.USAGE)
     for name in people:
         if OperatorRole.APPROVE not in settings.operator[name].roles:
             fix = f"Run `remit people set {name} --approve` first."
-            raise CommandFailed("role_missing", f"{name} is not an approver.", fix, ExitCode.AUTH)
+            raise CommandFailed(ErrorCode.ROLE_MISSING, f"{name} is not an approver.", fix, ExitCode.AUTH)
 
 
 async def _record_notice(at: Installation, name: str) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from capabilities.identifiers import is_segment
 from server._access.limit_options import LimitOptions
 from server._access.own_agents import PERSON_CHARS_MAX
@@ -31,7 +32,7 @@ class InvitationTerms:
         """Apply them to the terms of an earlier invitation, which may be empty. Raises CommandFailed."""
         if self.systems and self.all_systems:
             problem = "--system and --all-systems cannot be combined."
-            raise CommandFailed("usage", problem, "Remove one.", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, problem, "Remove one.", ExitCode.USAGE)
         roles = list(dict.fromkeys(["use"] * self.limits.limits_writes + self.roles))
         roles = roles or earlier.get("roles", ["use", "approve"])
         if "use" in roles and not at.config.settings.team.is_shared:
@@ -42,7 +43,7 @@ class InvitationTerms:
         section = with_earlier_terms(section, self.limits.changed_keys(at, self.systems or None))
         if limits_in(section).has_ended(at.clock.now_ms() // 1000):
             problem = f"The earlier invitation limited the access of {name} to {section['until']}, which has passed."
-            raise CommandFailed("usage", problem, "Add --until WHEN, or --until never.", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, problem, "Add --until WHEN, or --until never.", ExitCode.USAGE)
         return section
 
 
@@ -57,14 +58,14 @@ def _section(
     if "use" in roles:
         message = "Someone who uses agents can be limited only to whole systems."
         fix = f"Invite them with --approve alone, or use --system with: {', '.join(sorted(known_systems(settings)))}."
-        raise CommandFailed("unknown_system" if others else "usage", message, fix, ExitCode.USAGE)
+        raise CommandFailed("unknown_system" if others else ErrorCode.USAGE, message, fix, ExitCode.USAGE)
     return new_section(at, name, roles, systems, sites)
 
 
 def check_new_name(settings: Settings, name: str) -> None:
     if not is_segment(name) or len(name) > PERSON_CHARS_MAX:
         fix = f"Use at most {PERSON_CHARS_MAX} lower-case letters, digits, dots and dashes."
-        raise CommandFailed("usage", f'Invalid name "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid name "{name}".', fix, ExitCode.USAGE)
     if name in settings.operator:
         fix = (
             f"To change their access, run `remit people set {name}`. "

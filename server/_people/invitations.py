@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel, Field, ValidationError
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
 from capabilities.identifiers import is_segment
@@ -121,7 +122,7 @@ async def check_code(at: Installation, name: str, code: str) -> tuple[Invitation
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
     again = f"Run `{_command_to_repeat(invitation)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():
-        raise CommandFailed("invitation_expired", f"The invitation for {name} has expired.", again)
+        raise CommandFailed(ErrorCode.INVITATION_EXPIRED, f"The invitation for {name} has expired.", again)
     row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
     if row is None or row.registration is None:
         raise CommandFailed("invitation_unused", f"{name} has not created a passkey yet.", "Ask them to open the link.")
@@ -180,7 +181,7 @@ async def invitation_state(at: Installation, invitation: Invitation) -> str:
 def _invitation_file(at: Installation, name: str) -> Path:
     if not is_segment(name):
         fix = "Use lower-case letters, digits, dots and dashes."
-        raise CommandFailed("usage", f'Invalid operator name "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid operator name "{name}".', fix, ExitCode.USAGE)
     return at.config.home / FOLDER / f"{name}.json"
 
 

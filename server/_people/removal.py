@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from capabilities.token import LIFETIME_S_MAX
 from execution.admin.operations import OperationRefused
@@ -256,9 +257,9 @@ async def _cancel(at: Installation, root_id: str, reason: str, ended: Ended) -> 
     try:
         await at.operations().cancel(root_id, operator=ITSELF, reason=reason, if_restored=True)
     except OperationRefused as error:
-        if error.code == "too_late":
+        if error.code == ErrorCode.TOO_LATE:
             ended.running.append(root_id)
-        elif error.code != "already_ended":
+        elif error.code != ErrorCode.ALREADY_ENDED:
             raise
     else:
         ended.proposals.append(root_id)

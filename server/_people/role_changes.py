@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.resources import AGENT_PREFIX
 from execution.core._principals import PERSON
 from execution.store._access import authority, refresh_tokens
@@ -47,7 +48,7 @@ def change_access(
                 _check_only_ends_confirmation(settings, name, roles, limits)
         elif not after:
             fix = f"To end their access, run `remit people remove {name}`."
-            raise CommandFailed("usage", f"{name} would have no role left.", fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, f"{name} would have no role left.", fix, ExitCode.USAGE)
         _check_roles_remain(settings, name, after)
         if keys and keys.get("until"):
             _check_others_remain(settings, name)
@@ -75,7 +76,9 @@ def limit_keys(
     settings = at.config.settings
     if options.limits_writes and not settings.team.is_shared:
         fix = "Limit an agent's token instead, with the same option of `remit token issue`."
-        raise CommandFailed("usage", "People have their own agents only on a shared server.", fix, ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "People have their own agents only on a shared server.", fix, ExitCode.USAGE
+        )
     systems = _used_systems(settings.operator[name]) if limits is None else limits.get("systems")
     return options.changed_keys(at, systems)
 

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import ANY_TABLE
 from execution.api.user_code import UserCodeError
 from execution.core._calls.tools import TABLE_LOOKUP
@@ -62,7 +63,7 @@ def _require_table(system: str, name: str, tables: Collection[Mapping[str, Any]]
         return
     similar = labels or [each for table in tables for each in table.get("similar", ())]
     fix = f"Did you mean {' or '.join(dict.fromkeys(similar))}?" if similar else "Check its spelling and schema."
-    raise CommandFailed("usage", f'{system} has no table spelled "{name}".', fix, ExitCode.USAGE)
+    raise CommandFailed(ErrorCode.USAGE, f'{system} has no table spelled "{name}".', fix, ExitCode.USAGE)
 
 
 def _trigger_notes(name: str, table: Mapping[str, Any], allowed: Collection[str]) -> Iterator[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.policy._size_limits import ALL_SYSTEMS
 from execution.store._approvals import loosening_log
 from server._people.operator_config import edit_config
@@ -66,7 +67,7 @@ def _check_can_be_met(settings: Settings, systems: Sequence[str]) -> None:
     for name in systems:
         if name != ALL_SYSTEMS and name not in settings.intent:
             fix = 'To require two approvers there, set risk = "high" and approvals = 2.'
-            raise CommandFailed("usage", f"Changes to {name} have no rows to count.", fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, f"Changes to {name} have no rows to count.", fix, ExitCode.USAGE)
     if short := [name for name in systems if name != ALL_SYSTEMS and approver_count(settings, name) < 2]:
         said = f"Fewer than two people can approve changes to {', '.join(short)}."
         raise CommandFailed("too_few_approvers", said, "Add an approver with `remit people invite`.", ExitCode.AUTH)

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import urlsplit, urlunsplit
 
+from _remit.error_codes import ErrorCode
 from capabilities.identifiers import is_segment
 from capabilities.resources import AGENT_PREFIX
 from execution.store._commands import outcome_queue
@@ -57,7 +58,7 @@ def agent_named(settings: Settings, name: str) -> str:
     agent = name.removeprefix(AGENT_PREFIX)
     if not is_segment(agent):
         fix = "Use a name from `remit access ls` or `remit bot ls`."
-        raise CommandFailed("usage", "This is not the name of an agent or a bot.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "This is not the name of an agent or a bot.", fix, ExitCode.USAGE)
     return agent
 
 
@@ -78,7 +79,7 @@ def prepare_webhook(at: Installation, agent: str, options: WebhookOptions) -> Pr
         try:
             parse_header(header)
         except ValueError as error:
-            raise CommandFailed("usage", f"Invalid webhook header: {error}.", "", ExitCode.USAGE) from None
+            raise CommandFailed(ErrorCode.USAGE, f"Invalid webhook header: {error}.", "", ExitCode.USAGE) from None
         secrets["header"] = header
     return PreparedWebhook(agent=agent, host=host, private=options.private, secrets=secrets, shown=shown)
 
@@ -91,7 +92,7 @@ def _checked_host(url: str) -> str:
         if is_one_word and is_safe_url(urlunsplit(parts._replace(query=""))):
             return parts.netloc
     fix = "Use an https:// URL without a login, a space or a #. http:// works only for 127.0.0.1 and localhost."
-    raise CommandFailed("usage", "Invalid webhook URL.", fix, ExitCode.USAGE)
+    raise CommandFailed(ErrorCode.USAGE, "Invalid webhook URL.", fix, ExitCode.USAGE)
 
 
 def _current_secret(at: Installation, agent: str, key: str) -> str:

@@ -14,6 +14,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._passkeys import PREFIX
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
 from execution.core._principals import PERSON
@@ -101,7 +102,9 @@ def check_role(settings: Settings, name: str, verb: OperatorVerb) -> None:
             else f'Add "{role}" to an operator\'s roles in remit.toml.'
         )
         typed = "reports add" if verb is OperatorVerb.INBOX_ADD else verb  # signed actions keep the released name
-        raise CommandFailed("role_missing", f'Operator {name} needs the {role} role for "{typed}".', fix, ExitCode.AUTH)
+        raise CommandFailed(
+            ErrorCode.ROLE_MISSING, f'Operator {name} needs the {role} role for "{typed}".', fix, ExitCode.AUTH
+        )
 
 
 def operators_with_role(settings: Settings, role: OperatorRole) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from capabilities.details import GrantAction
 from execution.admission._groups import group_proposal
 from execution.admission.repeat import build_repeat_proposal
@@ -108,7 +109,7 @@ def _find_tool(at: Installation, name: str) -> ProposeTool:
         return propose_tools_for(at.catalog, [name])[0]
     if tool not in (writes := [each for each, found in server.tools.items() if not found.read_only]):
         raise CommandFailed(
-            "usage", f"Name a write tool, as {grant}.TOOL.", f"Tools: {', '.join(writes)}.", ExitCode.USAGE
+            ErrorCode.USAGE, f"Name a write tool, as {grant}.TOOL.", f"Tools: {', '.join(writes)}.", ExitCode.USAGE
         )
     return next(offer for offer in wrapped_offers(at.catalog) if offer.text.name == server.tools[tool].name)
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from _remit import platform
+from _remit.error_codes import ErrorCode
 from execution.ports.alerts import Alert
 from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreUnavailable, UnknownCommit
@@ -195,4 +196,4 @@ class JournalWait:
             return json_response(200, {"ok": True, "process": "alive"})
         if request.url.path in ("/healthz", "/readyz"):
             return json_response(503, {"ok": False, "journal": "unavailable"})
-        raise HttpRefused(503, standard_refusal("unavailable"), {"Retry-After": f"{RETRY_MAX_S:.0f}"})
+        raise HttpRefused(503, standard_refusal(ErrorCode.UNAVAILABLE), {"Retry-After": f"{RETRY_MAX_S:.0f}"})

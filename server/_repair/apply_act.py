@@ -10,6 +10,7 @@ import json
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.states import RejectionReason, Verdict
 from execution.policy._permissions import ruling_action
 from execution.proposal import AcceptedProposal
@@ -133,5 +134,5 @@ def _check_scope_kind(restriction: str) -> str:
     kind = scope.partition(":")[0]
     if verb != FREEZE or kind not in KINDS:
         fix = "Use --all, or --scope with site:NAME (a site, service or place), system:NAME or tenant:NAME."
-        raise CommandFailed("usage", f'Invalid freeze scope "{scope}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid freeze scope "{scope}".', fix, ExitCode.USAGE)
     return kind

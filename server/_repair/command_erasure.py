@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.core._calls.attachments import sealed_digest
 from execution.core._plans.groups import link_of
@@ -113,6 +114,6 @@ async def _erase_documents(at: Installation, digests: Iterable[str], operator: s
         try:
             absent.update((await erase_everywhere(at, sha256, operator=operator, reason=reason)).absent)
         except OperationRefused as error:
-            if error.code != "artifact_erased":
+            if error.code != ErrorCode.ARTIFACT_ERASED:
                 raise
     return tuple(sorted(absent))

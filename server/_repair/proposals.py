@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 
+from _remit.error_codes import ErrorCode
 from capabilities.issuer import DecisionOutcome, RiskClass
 from execution.admission.repeat import GRANT_S, build_repeat_proposal, operator_proposer
 from execution.core.command import SagaState
@@ -149,7 +150,7 @@ def is_for_another_reason(error: IntakeRefused, proposal: Proposal) -> bool:
     """Whether the same withdrawal was already requested with a different reason."""
     from execution.sagas.withdrawal.saga import WITHDRAW
 
-    return error.code == "idempotency_conflict" and proposal.intent == WITHDRAW and error.command_id is not None
+    return error.code == ErrorCode.IDEMPOTENCY_CONFLICT and proposal.intent == WITHDRAW and error.command_id is not None
 
 
 @contextmanager

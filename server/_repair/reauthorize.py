@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.admission._groups import StoredCall
 from execution.catalog import Catalog
 from execution.core._plans.groups import GroupLink, is_group, link_of, listed_calls, progress_of
@@ -43,7 +44,8 @@ async def reauthorize_command(
             await _reauthorize_steps(who, current, terms)
             links.insert(0, link)
         except CommandFailed as failed:
-            if failed.code != "already_ended":  # that call needs nothing more, and the later ones are authorized
+            # That call needs nothing more, and the later ones are authorized.
+            if failed.code != ErrorCode.ALREADY_ENDED:
                 raise
     return [f"{'undo of ' * link.rollback}call {link.position}" for link in dict.fromkeys(links)]
 

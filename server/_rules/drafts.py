@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from capabilities.details import GrantAction
 from capabilities.issuer import RiskClass
 from execution.policy._draft_rules import PUBLISH
@@ -17,21 +18,27 @@ def draft_terms(at: Installation, intent_name: str, places: Sequence[str], limit
     """Return the terms for these sites, or for all. Raises CommandFailed."""
     if intent_name != PUBLISH:
         raise CommandFailed(
-            "usage",
+            ErrorCode.USAGE,
             "--drafts is for WordPress sites.",
             "Use it with --intent publish, and --place for a site.",
             ExitCode.USAGE,
         )
     if not limits.get("drafts"):
         raise CommandFailed(
-            "usage", "Publishing always needs a person.", "Add --drafts to approve only new drafts.", ExitCode.USAGE
+            ErrorCode.USAGE,
+            "Publishing always needs a person.",
+            "Add --drafts to approve only new drafts.",
+            ExitCode.USAGE,
         )
     if any(limits.get(name) for name in ("where", "under", "preview", "amount")):
         fix = "Limit it with --count, --per, --for, --agent and --place."
-        raise CommandFailed("usage", "A rule for drafts cannot test arguments or facts.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "A rule for drafts cannot test arguments or facts.", fix, ExitCode.USAGE)
     if not at.config.settings.site:
         raise CommandFailed(
-            "usage", "This home has no WordPress site.", "Add one with `remit init --wordpress URL`.", ExitCode.USAGE
+            ErrorCode.USAGE,
+            "This home has no WordPress site.",
+            "Add one with `remit init --wordpress URL`.",
+            ExitCode.USAGE,
         )
     return RuleTerms(
         installation=at.identity.installation,
@@ -52,11 +59,13 @@ def are_sites_unchanged(at: Installation, terms: RuleTerms) -> bool:
 def _site_policy(at: Installation, site: str) -> str:
     sites = at.config.settings.site
     if site not in sites:
-        raise CommandFailed("usage", f'There is no site "{site}".', f"Use one of: {', '.join(sites)}.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, f'There is no site "{site}".', f"Use one of: {', '.join(sites)}.", ExitCode.USAGE
+        )
     intent = at.catalog.intents[GrantAction.PUBLISH.action]
     if intent.least({"site": site}).risk is RiskClass.HIGH:
         raise CommandFailed(
-            "usage",
+            ErrorCode.USAGE,
             f'Site "{site}" is high risk, so a person must approve.',
             "Choose other sites with --place.",
             ExitCode.USAGE,

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import ServerTool
 from execution.policy._rule_facts import FactLimit, is_empty
 from server._rules.fields import schema_accepts, schema_alternatives
@@ -185,4 +186,4 @@ def _describe(limit: FactLimit) -> str:
 
 
 def _refusal(problem: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", problem, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)

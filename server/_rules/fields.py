@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from jsonschema import Draft202012Validator
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
 from execution.core.definition import CheckGate
 from execution.core.events import canonical
@@ -128,4 +129,4 @@ def _resolve_reference(node: object, schema: _Schema) -> _Schema:
 
 
 def _usage_error(problem: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", problem, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from execution.catalog import CatalogEntry
@@ -233,7 +234,9 @@ def check_may_sign(at: Installation, operator: str, subject: str, terms: RuleTer
     for name, place in ((name, place) for name, own in terms.by_intent(subject).items() for place in own.places):
         if not may_approve(at.config.settings, operator, name, place):
             said = f"Operator {operator} cannot approve {name} on {place}."
-            raise CommandFailed("outside_limits", said, "Ask another approver, or choose other places.", ExitCode.AUTH)
+            raise CommandFailed(
+                ErrorCode.OUTSIDE_LIMITS, said, "Ask another approver, or choose other places.", ExitCode.AUTH
+            )
 
 
 async def store_rule(at: Installation, act: acts.OperatorAct) -> RuleView:
@@ -267,7 +270,7 @@ async def revocable_rule(at: Installation, operator: str, name: str) -> Approval
         raise CommandFailed("unknown_rule", f'Rule "{name}" does not exist.', "Run `remit rule ls`.")
     if not may_revoke(at, operator, rule):
         said = f'Rule "{name}" is outside the intents and sites that operator {operator} can approve.'
-        raise CommandFailed("outside_limits", said, "Ask another approver to revoke it.", ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.OUTSIDE_LIMITS, said, "Ask another approver to revoke it.", ExitCode.AUTH)
     return rule
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_without_migrating, stored_version
 from execution.text.timestamps import format_timestamp
@@ -28,7 +29,7 @@ def pending_migration(config: Config) -> str | None:
     if stranded := asyncio.run(check_upgrade(config)).unfinishable_commands:
         counts = format_counts(stranded)
         message = f"The journal was not migrated, because this release cannot finish some commands: {counts}."
-        raise CommandFailed("store_too_old", message, "Run `remit upgrade --check` to see what to do.")
+        raise CommandFailed(ErrorCode.STORE_TOO_OLD, message, "Run `remit upgrade --check` to see what to do.")
     return version
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 from xml.parsers.expat import ExpatError
 
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import PUBLIC_MODE, replace_file
 from server.configuration.loader import environment_variable, folder_from_environment
 from server.exits import CommandFailed
@@ -169,7 +170,7 @@ class LaunchdService:
                 return
             time.sleep(_LAUNCHD_POLL_S)
         problem = f"{self._label} is still running, although launchd was told to stop it."
-        raise CommandFailed("service_manager_failed", problem, f"See `{self.logs}`, and run this again.")
+        raise CommandFailed(ErrorCode.SERVICE_MANAGER_FAILED, problem, f"See `{self.logs}`, and run this again.")
 
     def is_running(self) -> bool:
         return "state = running" in self._launchctl_service_info()
@@ -267,4 +268,4 @@ def _run_service_manager(*command: str, tolerated: Sequence[int] = ()) -> str:
         fix = "Run this again in your own login session, without sudo. Until then, start Remit with `remit up`."
     elif "--user" not in command:
         fix = "An isolated service needs systemd. WSL needs systemd=true under [boot] in /etc/wsl.conf."
-    raise CommandFailed("service_manager_failed", f"`{shlex.join(command)}` failed: {cause.rstrip('.')}.", fix)
+    raise CommandFailed(ErrorCode.SERVICE_MANAGER_FAILED, f"`{shlex.join(command)}` failed: {cause.rstrip('.')}.", fix)

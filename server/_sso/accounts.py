@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from anyascii import anyascii
 
+from _remit.error_codes import ErrorCode
 from adapters._openid import Account
 from execution.store._access import people
 from execution.store.connection import Connection
@@ -155,7 +156,9 @@ def add_device(home: Path, link: LinkSection, passkey: PasskeySection) -> None:
         person = settings.operator[name]
         assert person.sso is not None
         if len(person.passkeys) >= PASSKEYS_MAX:
-            raise CommandFailed("usage", f"You have {PASSKEYS_MAX} passkeys.", "Ask an administrator to remove one.")
+            raise CommandFailed(
+                ErrorCode.USAGE, f"You have {PASSKEYS_MAX} passkeys.", "Ask an administrator to remove one."
+            )
         grantable = {OperatorRole.USE}
         if sso_of(settings).trust_approvers:
             grantable.add(OperatorRole.APPROVE)

@@ -7,6 +7,7 @@ import logging
 from http import HTTPStatus
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from adapters._openid import Account, OpenIdProvider, ProviderError
 from server._sso.accounts import linked_people
 from server._sso.provider import connect, delete_refresh_token, load_refresh_token, save_refresh_token, sso_of
@@ -80,7 +81,7 @@ async def _check_account(config: Config, provider: OpenIdProvider, name: str, li
     if account is None or has_signed_in():
         return
     if account.subject != link.subject:
-        raise ProviderError("invalid_response", "it described another account")
+        raise ProviderError(ErrorCode.INVALID_RESPONSE, "it described another account")
     groups = account.groups or ()
     if set(groups) != set(before.groups):
         log.info("the groups of %s have changed", name)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
+from _remit.error_codes import ErrorCode
 from adapters._openid import DISCOVERY_PATH, GOOGLE, ProviderError, WrongIssuer
 from server._people.operator_config import edit_config
 from server._sso.accounts import linked_people
@@ -166,4 +167,4 @@ def _parse_mapping(settings: Settings, option: str) -> tuple[str, set[str]]:
 
 
 def _usage_error(message: str, fix: str = "") -> CommandFailed:
-    return CommandFailed("usage", message, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._reads import read_resource
 from capabilities.token import Capability
 from execution.admission._reads import ReadQuotas, admit_read, check_authority
@@ -168,8 +169,8 @@ class ReadService:
         """Give the recorded cause and start if the read failed because of its system's condition."""
         refusal = _read_refusal(error)
         if error.code == UNREACHABLE:  # the code by which clients know a connector's outage
-            refusal = replace(refusal, code="unavailable")
-        if error.code != "system_paused" and not is_outage(error.code):
+            refusal = replace(refusal, code=ErrorCode.UNAVAILABLE)
+        if error.code != ErrorCode.SYSTEM_PAUSED and not is_outage(error.code):
             return refusal
         from server.agent_api._read_conditions import condition_advice  # most processes never need it
 
@@ -182,7 +183,7 @@ class ReadService:
         while read.is_open:
             waited_s = self.clock.awake_s() - began_s
             if self.stop is not None and self.stop.is_set():
-                raise ReadFailed("unavailable")
+                raise ReadFailed(ErrorCode.UNAVAILABLE)
             if waited_s * 1000 > read.deadline_at_ms - read.created_at_ms:  # also if the clock was set back
                 raise ReadFailed(reads.TIMED_OUT)
             unclaimed = read.state == State.QUEUED and waited_s > WORKER_START_S

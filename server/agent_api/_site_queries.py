@@ -21,7 +21,7 @@ from capabilities.scope import find_detail
 from capabilities.token import Capability
 from execution.admission.history import load_object_history, load_object_state
 from execution.admission.precedence import next_version
-from execution.core._calls.read_names import GET_POST, LIST
+from execution.core._calls.tools import GET_POST, LIST
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State

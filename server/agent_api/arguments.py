@@ -27,8 +27,9 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
+from _remit.error_codes import ErrorCode
 from capabilities import strict_json
-from execution.core._calls.read_names import BASE_PREFIX
+from execution.core._calls.tools import BASE_PREFIX
 from execution.text._picture_advice import HOW_TO_UPLOAD
 from execution.text.invisible_chars import has_misleading_chars
 from execution.text.timestamps import TEXT_CHARS_MAX, InvalidTimestamp, parse_instant
@@ -108,7 +109,7 @@ def _validate_image_source(value: Any) -> Any:
         value = decode_as_schema_type(value, "integer")
         return str(value) if type(value) is int else value
     if len(value) > (2 * CONTENT_BYTES_MAX if value.startswith("data:") else 2_048):
-        raise PydanticCustomError("too_large", "It is too large. {advice}", {"advice": HOW_TO_UPLOAD})
+        raise PydanticCustomError(ErrorCode.TOO_LARGE, "It is too large. {advice}", {"advice": HOW_TO_UPLOAD})
     return value if value.startswith("data:") else _validate_single_line(value)
 
 
@@ -141,9 +142,9 @@ def _require_plain_json(value: dict[str, Any]) -> dict[str, Any]:
     try:
         size = len(json.dumps(value, ensure_ascii=False, allow_nan=False).encode())
     except (ValueError, UnicodeEncodeError):
-        raise PydanticCustomError("not_json", "Numbers must be finite and strings valid Unicode") from None
+        raise PydanticCustomError(ErrorCode.NOT_JSON, "Numbers must be finite and strings valid Unicode") from None
     if size > STRUCTURED_BYTES_MAX:
-        raise PydanticCustomError("too_large", f"Send at most {STRUCTURED_BYTES_MAX} bytes of JSON")
+        raise PydanticCustomError(ErrorCode.TOO_LARGE, f"Send at most {STRUCTURED_BYTES_MAX} bytes of JSON")
     return value
 
 
@@ -215,7 +216,9 @@ def _list_as_graph(value: Any) -> Any:
 def _validate_canonical(url: str) -> str:
     found = _PAGE_URL.fullmatch(url.strip())
     if found is None:
-        raise PydanticCustomError("invalid_url", "Send a full URL such as https://example.com/page/, without a #")
+        raise PydanticCustomError(
+            ErrorCode.INVALID_URL, "Send a full URL such as https://example.com/page/, without a #"
+        )
     return found[1].lower() + (found[2] or "/")
 
 

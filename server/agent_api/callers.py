@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
 from capabilities.keyfile import read_token_file
 from server.agent_api.errors import refusal_error
@@ -44,7 +45,7 @@ class TokenFile:
 def read_token(path: Path | None) -> str:
     """The token in a private file. Raises GatewayRefused, KeyFileError, CredentialError."""
     if path is None:
-        raise refusal_error("no_token")
+        raise refusal_error(ErrorCode.NO_TOKEN)
     try:
         return read_token_file(path)
     except KeyFileError as error:  # the agent is not told the path, so the operator needs it in the log
@@ -59,7 +60,7 @@ def bearer_token(value: bytes | None) -> str:
     """The token of an `Authorization` header (RFC 6750 §2.1). Raises GatewayRefused, CredentialError."""
     scheme, _, token = (value or b"").partition(b" ")
     if scheme.decode("latin-1").lower() != SCHEME:
-        raise refusal_error("no_token")
+        raise refusal_error(ErrorCode.NO_TOKEN)
     try:
         return token.strip(b" ").decode("ascii")
     except UnicodeDecodeError:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CredentialCode, CredentialError, KeyFileCode, KeyFileError, ScopeCode, ScopeError
 from execution.text._picture_advice import HOW_TO_UPLOAD
 
@@ -200,18 +201,18 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
 KNOWN_CODES: Final = frozenset(_FIXES)
 _RETRYABLE: Final = frozenset(
     {
-        "rate_limited",
-        "earlier_version_in_doubt",
-        "withdrawal_under_way",
-        "too_many_open_commands",
-        "not_repeatable_yet",
-        "unavailable",
-        "busy",
-        "body_too_slow",
-        "outcome_unknown",
-        "no_answer",
-        "gateway_unreachable",
-        "frozen",
+        ErrorCode.RATE_LIMITED,
+        ErrorCode.EARLIER_VERSION_IN_DOUBT,
+        ErrorCode.WITHDRAWAL_UNDER_WAY,
+        ErrorCode.TOO_MANY_OPEN_COMMANDS,
+        ErrorCode.NOT_REPEATABLE_YET,
+        ErrorCode.UNAVAILABLE,
+        ErrorCode.BUSY,
+        ErrorCode.BODY_TOO_SLOW,
+        ErrorCode.OUTCOME_UNKNOWN,
+        ErrorCode.NO_ANSWER,
+        ErrorCode.GATEWAY_UNREACHABLE,
+        ErrorCode.FROZEN,
         "window_beyond_grant",
         "quota_open_commands",
         "quota_proposals",

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final, Protocol
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import NO_LIMITS, AccessLimits
 from capabilities.credential import tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
@@ -282,7 +283,7 @@ class Gateway:
         """Return the status of the command that admission just returned."""
         view = await self.statuses.view(accepted.command_id)
         if view is None:
-            raise refusal_error("unavailable")
+            raise refusal_error(ErrorCode.UNAVAILABLE)
         return view
 
     def allowed_names(self, capability: Capability) -> dict[str, list[str]]:
@@ -335,7 +336,9 @@ class Gateway:
             raise await self.refuse(refusal, capability, "query_command_status", "command")
         wait_s = await self._query_rates.take_shared(f"token:{capability.claims.jti}", detail.limits.max_uses)
         if wait_s > 0:
-            raise GatewayRefused(standard_refusal("rate_limited", limit=detail.limits.max_uses, retry_after_s=wait_s))
+            raise GatewayRefused(
+                standard_refusal(ErrorCode.RATE_LIMITED, limit=detail.limits.max_uses, retry_after_s=wait_s)
+            )
         return capability
 
     async def polled_command(self, command_id: str, caller: Caller) -> tuple[Capability, CommandView]:
@@ -343,7 +346,7 @@ class Gateway:
         capability = await self.identify_caller(caller, "query_command_status", "command")
         wait_s = self._query_rates.take(f"tasks:{capability.claims.sub}", TASK_POLLS_MAX)
         if wait_s > 0:
-            raise GatewayRefused(standard_refusal("rate_limited", limit=TASK_POLLS_MAX, retry_after_s=wait_s))
+            raise GatewayRefused(standard_refusal(ErrorCode.RATE_LIMITED, limit=TASK_POLLS_MAX, retry_after_s=wait_s))
         view = await self.visible_command(QueryCommandStatus(command_id=command_id), capability)
         return capability, view
 
@@ -385,7 +388,9 @@ class Gateway:
         if limits == NO_LIMITS:
             return capability
         if limits.has_ended(self._clock.now_ms() // 1000):
-            refusal = standard_refusal("expired", fix="The access of this agent's person has ended. Tell the user.")
+            refusal = standard_refusal(
+                ErrorCode.EXPIRED, fix="The access of this agent's person has ended. Tell the user."
+            )
             raise await self.refuse(refusal, capability, intent, target)
         narrowed_claims = replace(
             claims,

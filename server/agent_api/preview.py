@@ -14,6 +14,7 @@ from typing import Any, Final
 from pydantic import Field
 from pydantic.json_schema import SkipJsonSchema
 
+from _remit.error_codes import ErrorCode
 from execution.admission.intake import Intake
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
@@ -108,7 +109,7 @@ class PlanPreviewer:
             plan = plan_of_proposal(await self._intake.dry_run(admitted.proposal, proposer), self._catalog)
         except IntakeRefused as error:
             refusal = with_bot_advice(intake_refusal(error), proposer.principal, proposer.client_id)
-            if refusal.code != "too_many_open_commands" or proposer.max_open_commands is None:
+            if refusal.code != ErrorCode.TOO_MANY_OPEN_COMMANDS or proposer.max_open_commands is None:
                 raise GatewayRefused(refusal) from None
             preview = await self.preview(replace(admitted, proposer=replace(proposer, max_open_commands=None)))
             note = f"A proposal would be refused now. {refusal.fix}"

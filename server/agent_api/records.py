@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationKind, RevocationScope
 from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
@@ -52,13 +53,13 @@ def token_refusal(conn: Connection, scopes: Iterable[RevocationScope], *, issued
     if authority.restricted_scopes(
         conn, tuple(sorted(map(authority.revocation_key, scopes)))
     ) or _is_connector_disconnected(conn, scopes):
-        return "revoked"
+        return ErrorCode.REVOKED
     if issued_s < last_restore_ms(conn) // 1000:
-        return "issued_before_restore"
+        return ErrorCode.ISSUED_BEFORE_RESTORE
     if expires_s + SKEW_S <= clock_high_ms(conn) // 1000:
-        return "clock_skew"
+        return ErrorCode.CLOCK_SKEW
     if any(was_access_ended(conn, scope.value) for scope in scopes if scope.kind is RevocationKind.DECISION):
-        return "decision_closed"
+        return ErrorCode.DECISION_CLOSED
     return None
 
 
@@ -87,7 +88,7 @@ class StoreRecords:
         """Return the reason why a correctly signed token is invalid, or None."""
         agent = next((scope.value for scope in scopes if scope.kind is RevocationKind.AGENT), "")
         if self._people is not None and _person_has_no_role(self._people, agent):
-            return "revoked"
+            return ErrorCode.REVOKED
         check = partial(token_refusal, scopes=scopes, issued_s=issued_s, expires_s=expires_s)
         return await self._store.read(PrefetchingWork(check))
 
@@ -126,7 +127,7 @@ class StoreRecords:
 
         def store_refusal(conn: Connection) -> None:
             refusals.record(conn, refused)
-            if row.code == "token_exhausted" and bot_name(row.principal, row.client_id):
+            if row.code == ErrorCode.TOKEN_EXHAUSTED and bot_name(row.principal, row.client_id):
                 return  # this is how a bot learns that it needs its next token, so it suggests no theft
             if row.token_id and row.code in token_replays.WORTHLESS and not self._has_person_lost_access(conn, row):
                 token_replays.record_replay(conn, came_back)

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol, assert_never
 
+from _remit.error_codes import ErrorCode
 from capabilities.details import GrantAction
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.token import Capability
@@ -144,7 +145,7 @@ class IncomingToolCall:
 
 
 _UNAVAILABLE: Final = ToolResponse(
-    result=problem_result(standard_refusal("unavailable", retry_after_s=RETRY_AFTER_S)), refused=True
+    result=problem_result(standard_refusal(ErrorCode.UNAVAILABLE, retry_after_s=RETRY_AFTER_S)), refused=True
 )
 """The result when the journal cannot be read or written."""
 
@@ -297,7 +298,7 @@ class GatewayTools:
             status = await self._finalize_result(status_result(view), view, call, is_own=is_own)
             return view, status
         except StoreError:
-            raise GatewayRefused(standard_refusal("unavailable", retry_after_s=RETRY_AFTER_S)) from None
+            raise GatewayRefused(standard_refusal(ErrorCode.UNAVAILABLE, retry_after_s=RETRY_AFTER_S)) from None
 
     async def wait_for_admissions(self) -> None:
         """Wait for running admissions to finish, before shutdown."""
@@ -394,7 +395,7 @@ class GatewayTools:
         mark = self._signals.mark()
         view = await self.gateway.statuses.view(withdrawn.command_id)
         if view is None:
-            raise refusal_error("unavailable")
+            raise refusal_error(ErrorCode.UNAVAILABLE)
         if request.preview:
             return withdrawal_preview(view)
         began_s = self._clock.awake_s()
@@ -623,7 +624,7 @@ class GatewayTools:
     async def _submit_to_admission(self, authorized: AuthorizedProposal) -> AcceptedProposal:
         agent = authorized.capability.claims.sub
         if not self._admission_slots.take(agent):
-            raise GatewayRefused(standard_refusal("busy", retry_after_s=1))
+            raise GatewayRefused(standard_refusal(ErrorCode.BUSY, retry_after_s=1))
         task = asyncio.create_task(self.gateway.accept(authorized), name="acceptance")
         self._admissions.add(task)
         task.add_done_callback(partial(self._on_admission_done, agent))

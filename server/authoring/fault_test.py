@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
+from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.api.model import Intent
 from execution.core.outcomes import CannotTell, Foreign, Landed, Present
@@ -81,7 +82,7 @@ def select_scenarios(intent: Intent, only: Sequence[str] = (), skip: Sequence[st
             return found
         steps = ", ".join(empty_write_records(intent))
         fix = f"Use a step ({steps}), a fault ({', '.join(InjectedFault)}) or STEP:FAULT."
-        raise CommandFailed("usage", f'No scenario matches "{pattern}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'No scenario matches "{pattern}".', fix, ExitCode.USAGE)
 
     chosen = (
         set[FaultScenario]().union(*map(scenarios_matching, only or ["*"])).difference(*map(scenarios_matching, skip))

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from server.exits import CommandFailed, ExitCode
 from server.machine import UlidGenerator
 
@@ -40,7 +41,7 @@ class Fixtures:
         counts = {name: len(value) if isinstance(value, list) else value for name, value in printed.items()}
         if not counts or not all(isinstance(value, int | float) for value in counts.values()):
             fix = 'Make it print numbers or lists by name, such as {"refunds": 3, "stock": 40}.'
-            raise CommandFailed("usage", "The --count command did not print counts.", fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "The --count command did not print counts.", fix, ExitCode.USAGE)
         return counts
 
 
@@ -52,14 +53,18 @@ def split_command(option: str, command: str) -> list[str]:
         problem = "it is empty"
     except ValueError as error:
         problem = str(error).lower()
-    raise CommandFailed("usage", f"Invalid {option} command: {problem}.", "Quote it as in a shell.", ExitCode.USAGE)
+    raise CommandFailed(
+        ErrorCode.USAGE, f"Invalid {option} command: {problem}.", "Quote it as in a shell.", ExitCode.USAGE
+    )
 
 
 def json_object(text: str, source: str) -> dict[str, Any]:
     """Parse a JSON object. Raises CommandFailed or FileError."""
     value = files.parse_json(text, source)
     if not isinstance(value, dict):
-        raise CommandFailed("usage", f"{source} is not a JSON object.", 'Use the form {"name": value}.', ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, f"{source} is not a JSON object.", 'Use the form {"name": value}.', ExitCode.USAGE
+        )
     return value
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._faults import CONNECTION_LOST, InterceptedRequest, Send
 from execution.api._faults import InjectedFault as InjectedFault
 from execution.api.calls import AnyContext, Hooks
@@ -108,7 +109,7 @@ class ObservedWrite:
         except Unprepared as error:
             return self.record(CannotTell(code=error.code))
         except TimeoutError:
-            return self.record(CannotTell(code="no_answer_in_time"))
+            return self.record(CannotTell(code=ErrorCode.NO_ANSWER_IN_TIME))
 
     def record(self, found: LookupResult) -> LookupResult:
         self.last_lookup = found
@@ -197,7 +198,7 @@ class FaultProbe(Hooks):
 
 
 async def _send_and_record(write: ObservedWrite, send: Callable[[], Awaitable[WriteOutcome]]) -> WriteOutcome:
-    write.responses.append(Lost(code="no_answer_in_time"))  # stays if a timeout cancels the call
+    write.responses.append(Lost(code=ErrorCode.NO_ANSWER_IN_TIME))  # stays if a timeout cancels the call
     response = write.responses[-1] = await send()
     if isinstance(response, Landed) and write.finds_lost_write and not write.missed:
         write.visible_by_s = asyncio.get_running_loop().time() + write.lag_s
@@ -225,6 +226,6 @@ async def _send_duplicate_request(write: ObservedWrite, ctx: AnyContext, origina
         except UserCodeError:
             return Lost(code="prepare_raised")
         except TimeoutError:
-            return Lost(code="no_answer_in_time")
+            return Lost(code=ErrorCode.NO_ANSWER_IN_TIME)
 
     await _send_and_record(write, send_duplicate)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from execution.api.compiler import compile_intent
 from execution.api.model import Intent, secret_fields
 from execution.core.outcomes import Unprepared
@@ -35,7 +36,7 @@ from server.intents.registry import load_wrapped_server
 
 def usage_error(message: str, fix: str) -> CommandFailed:
     """Return the error for a wrong command line."""
-    return CommandFailed("usage", message, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)
 
 
 def check_name(name: str) -> None:

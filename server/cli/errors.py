@@ -7,6 +7,7 @@ import json
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from _remit.files import FileError
 from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
 from execution.store.errors import CommandNotFound, StoreError
@@ -30,9 +31,9 @@ def as_failure(error: BaseException) -> CommandFailed:
         case CommandFailed():
             return error
         case typer.Abort() | KeyboardInterrupt():
-            return CommandFailed("interrupted", "Interrupted.")
+            return CommandFailed(ErrorCode.INTERRUPTED, "Interrupted.")
         case FileError():
-            return CommandFailed("usage", str(error), error.fix, ExitCode.USAGE)
+            return CommandFailed(ErrorCode.USAGE, str(error), error.fix, ExitCode.USAGE)
         case ConfigError():
             return CommandFailed(error.code, str(error), error.fix)
         case CapabilityError():

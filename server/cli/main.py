@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 import typer
 
 from _remit.collector import begin_start_up
+from _remit.error_codes import ErrorCode
 from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import _ALL_COMMANDS, CommandGroup, parser_with_examples, walk_commands
@@ -69,7 +70,7 @@ def run(arguments: Sequence[str]) -> int:
     if any(UNREADABLE.search(word) for word in arguments):
         return output.fail(
             CommandFailed(
-                "usage",
+                ErrorCode.USAGE,
                 "An argument is not valid UTF-8.",
                 "Check your terminal's encoding and try again.",
                 ExitCode.USAGE,
@@ -176,7 +177,9 @@ def _report_usage_error(output: Output, error: typer.TyperException) -> int:
     """Report a usage error. A group called without a subcommand shows its help, except with --json."""
     context = getattr(error, "ctx", None)
     if context is None:
-        return output.fail(CommandFailed("usage", error.format_message(), "See `remit --help`.", ExitCode.USAGE))
+        return output.fail(
+            CommandFailed(ErrorCode.USAGE, error.format_message(), "See `remit --help`.", ExitCode.USAGE)
+        )
     said, fix = error.format_message(), f"See `{context.command_path} --help`."
     if said == context.get_help():
         if not output.as_json:
@@ -184,7 +187,7 @@ def _report_usage_error(output: Output, error: typer.TyperException) -> int:
             return ExitCode.USAGE
         said = "A subcommand is required."
     message = " ".join(said.replace("Value error, ", "").split())
-    return output.fail(CommandFailed("usage", message, fix, ExitCode.USAGE))
+    return output.fail(CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE))
 
 
 if __name__ == "__main__":

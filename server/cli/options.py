@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._typer_internals import get_current_context
 
 if TYPE_CHECKING:
@@ -102,7 +103,7 @@ def parse_duration_s(text: str) -> int:
     number, unit = text[:-1], text[-1:]
     if not number.isdecimal() or len(number) > 6 or unit not in _UNITS:
         fix = "Use a whole number and a unit, for example 90s, 15m, 12h or 7d."
-        raise CommandFailed("usage", f'Invalid duration "{text}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid duration "{text}".', fix, ExitCode.USAGE)
     return int(number) * _UNITS[unit]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from _remit.error_codes import ErrorCode
 from server.configuration.settings import OperatorSection, Settings
 from server.exits import CommandFailed, ExitCode
 
@@ -37,7 +38,9 @@ def limits_for(settings: Settings, systems: Collection[str]) -> dict[str, list[s
     for name, (intent, places) in known.items() if "sites" in limits else ():
         if name not in systems and intent in limits["intents"] and set(places) <= set(limits["sites"]):
             message = f'These systems would include "{name}", because one of them has a place with that name.'
-            raise CommandFailed("usage", message, f"Add --system {name}, or name fewer systems.", ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, message, f"Add --system {name}, or name fewer systems.", ExitCode.USAGE
+            )
     return limits
 
 

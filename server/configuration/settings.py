@@ -16,6 +16,8 @@ from capabilities._access_limits import AccessLimits
 from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
+from capabilities.token import LIFETIME_S_MAX
+from execution.core.definition import APPROVAL_TTL_S
 from server.configuration._limit_keys import EndTime, SystemTable, limits_from
 from server.configuration._sso_sections import LinkSection, SsoSection
 from server.configuration._team import TeamSection
@@ -132,7 +134,7 @@ class IssuerSection(ConfigSection):
 
     key_file: str
     """Private signing key. The file name without its extension is the key ID."""
-    token_ttl_s: int = Field(default=900, gt=0, le=900)
+    token_ttl_s: int = Field(default=LIFETIME_S_MAX, gt=0, le=LIFETIME_S_MAX)
     """Default lifetime of a token."""
 
 
@@ -639,7 +641,7 @@ class EngineSection(ConfigSection):
     """Commands that one worker runs at once, not counting those that wait for an external system."""
     drain_s: Seconds = Field(default=25.0, ge=0, le=3600)
     """Time that a worker gives its requests in flight after SIGTERM."""
-    approval_ttl_s: Seconds = Field(default=72 * 3600.0, gt=0)
+    approval_ttl_s: Seconds = Field(default=APPROVAL_TTL_S, gt=0)
     """Time after which an approval request expires."""
     saga_deadline_s: Seconds = Field(default=7 * 86_400.0, gt=0)
     """Time allowed for a command to finish."""

@@ -12,6 +12,7 @@ from typing import Any
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
@@ -121,7 +122,7 @@ async def _require_renewable_access(visit: OperatorRequest, agent: str) -> Agent
     if access is None:
         raise CommandFailed("decision_not_found", "This agent has no access to renew.")
     if access.obstacle:
-        raise CommandFailed("usage", f"The access of {agent} {access.status}. {access.obstacle}")
+        raise CommandFailed(ErrorCode.USAGE, f"The access of {agent} {access.status}. {access.obstacle}")
     return access
 
 

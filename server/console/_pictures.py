@@ -16,6 +16,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
@@ -64,7 +65,7 @@ async def serve_upload(visit: OperatorRequest) -> Response:
     name = FOLDER + visit.request.path_params["name"]
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, artifacts.resolve_name(conn, name) or ""))
     if found is None or (media_type := image_type(found.content or b"")) is None:
-        raise CommandFailed("artifact_missing", "This picture is not stored.")
+        raise CommandFailed(ErrorCode.ARTIFACT_MISSING, "This picture is not stored.")
     return Response(found.content, media_type=media_type)
 
 
@@ -75,7 +76,7 @@ async def prepare_upload(visit: OperatorRequest) -> dict[str, str]:
     query = visit.request.query_params
     sha256, stem = query.get("sha256", ""), PurePosixPath(query.get("name", "")).stem
     if not re.fullmatch(r"[0-9a-f]{64}", sha256):
-        raise CommandFailed("usage", "The file's hash is missing. Reload the page and choose the file again.")
+        raise CommandFailed(ErrorCode.USAGE, "The file's hash is missing. Reload the page and choose the file again.")
     name = f"{FOLDER}{slugify(stem)[:NAME_CHARS_MAX].rstrip('-')}-{sha256[:8]}"
     visit.session.upload = act = await unsigned_act(
         visit.at, visit.operator, OperatorVerb.ARTIFACT_PUT, sha256, name=name

@@ -13,6 +13,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.core._calls.tools import intent_name
@@ -64,7 +65,7 @@ class RuleForms:
         if any(form.get(name) != value for name, value in fields.items()):
             raise CommandFailed("asked_anew", "Nothing was approved: this request has changed. Reload the page.")
         if (similar := await similar_calls(at, shown, visit.operator)) is None:
-            raise CommandFailed("usage", "No rule can approve calls like this one. Approve it by itself.")
+            raise CommandFailed(ErrorCode.USAGE, "No rule can approve calls like this one. Approve it by itself.")
         numbered, rule_id = list(enumerate(similar.arguments)), at.ids.new("rul")
         terms = similar.terms(
             at,

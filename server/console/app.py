@@ -20,6 +20,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from _remit.error_codes import ErrorCode
 from capabilities._passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
 from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
@@ -169,7 +170,7 @@ def console_app(at: Installation) -> ASGIApp:
                 if not at.store.outage.explains(error):
                     log.error("cannot use the journal: %s", error.code)
                 fix = "Remit cannot use its database. Try again shortly, or run `remit doctor`."
-                raise HttpRefused(503, Refusal(code="unavailable", fix=fix)) from None
+                raise HttpRefused(503, Refusal(code=ErrorCode.UNAVAILABLE, fix=fix)) from None
 
         await handle_with_timeout(handle_request(), scope, receive, _with_security_headers(send), _refusal_json)
 
@@ -275,7 +276,7 @@ class SessionGuard:
             if not hmac.compare_digest(form.get("csrf", "").encode(), visit.session.csrf.encode()):
                 raise _forbidden_error("foreign_form")
             if any(lacks_user_verification(value) for name, value in form.items() if name.startswith("signature")):
-                return _error_response(409, "bad_signature", _NOT_VERIFIED)
+                return _error_response(409, ErrorCode.BAD_SIGNATURE, _NOT_VERIFIED)
             try:
                 await check_route(visit, audience)
                 go = await deed(visit, form)
@@ -329,7 +330,9 @@ class SessionGuard:
         by_passkey = passkey_signer(settings, challenge, signature, origin)
         operator, passkey = by_passkey or (signer_of(settings, challenge, signature), None)
         if operator is None and self._rates.take(request.client.host if request.client else "", ATTEMPTS_MAX) > 0:
-            return _error_response(429, "rate_limited", "Too many failed login attempts. Try again in 15 minutes.")
+            return _error_response(
+                429, ErrorCode.RATE_LIMITED, "Too many failed login attempts. Try again in 15 minutes."
+            )
         fresh = self._challenges.take(challenge)
         if operator is None or not fresh:
             log.warning("a login failed")
@@ -440,7 +443,7 @@ class SessionGuard:
         except ConfigError as error:
             log.error("cannot load the configuration: %s", error)
             raise HttpRefused(
-                503, Refusal(code="unavailable", fix="Remit is unavailable. Run `remit doctor`.")
+                503, Refusal(code=ErrorCode.UNAVAILABLE, fix="Remit is unavailable. Run `remit doctor`.")
             ) from None
 
 

@@ -16,6 +16,7 @@ from mcp.server.auth.provider import construct_redirect_uri
 from pydantic import ValidationError
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._grouped_details import NAMES_CHARS_MAX, grouped_names_length
 from capabilities._place_lists import PLACES_MAX, SITE_NAMES_CHARS_MAX
@@ -202,7 +203,7 @@ def _verify_own_consent(visit: OperatorRequest, decision: authority.StoredDecisi
     """Make the check that the issuer repeats for every token."""
     if not tokens.is_signed(decision, act, known_operators(visit.at.config.settings)):
         message = f"Nothing was connected: the signature is invalid, or your access has changed. {_START_AGAIN}"
-        raise CommandFailed("bad_signature", message, "", ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.BAD_SIGNATURE, message, "", ExitCode.AUTH)
 
 
 def _parse_consent_request(visit: OperatorRequest) -> ConsentRequest:
@@ -294,4 +295,4 @@ def _redirect_uri(visit: OperatorRequest, request: ConsentRequest, **result: str
 
 
 def _usage_error(message: str) -> CommandFailed:
-    return CommandFailed("usage", message, "", ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, message, "", ExitCode.USAGE)

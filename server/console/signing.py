@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
 from execution.admin.operations import REASON_CHARS_MAX
@@ -133,7 +134,7 @@ async def prepare_action(visit: OperatorRequest, form: Mapping[str, str]) -> str
     """Build the unsigned action and return the path of its confirmation page."""
     verb = next((verb for verb in OFFERED if verb == form.get("verb")), None)
     if verb is None:
-        raise CommandFailed("usage", "This action is not available in the console.", "", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "This action is not available in the console.", "", ExitCode.USAGE)
     needs_reason = form.get("because") == RejectionReason.CHANGES_REQUESTED
     if verb in (OperatorVerb.REJECT, OperatorVerb.REVIEW_RULE) and not needs_reason:
         form = {**form, "reason": form.get("reason", "").strip() or NO_REASON}
@@ -156,7 +157,7 @@ def _parse_action_field(visit: OperatorRequest, name: str, given: str) -> Any:
         case "reason" if given:
             return given.replace("\r\n", "\n")
         case _:
-            raise CommandFailed("usage", f'The "{name}" field is missing or invalid.', "", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, f'The "{name}" field is missing or invalid.', "", ExitCode.USAGE)
 
 
 async def confirmation_page(visit: OperatorRequest) -> Response:

@@ -6,13 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.ports import Severity
 from server.configuration._isolation import isolated_home
 from server.configuration.home_role import exported_role
 from server.doctor.report import UNTESTED, CheckResult, DoctorReport
 
 _HARDENING: Final = frozenset(
-    {"checkpoints_rewritable", "credentials_readable", "key_can_approve", "kubeconfig_readable"}
+    {"checkpoints_rewritable", ErrorCode.CREDENTIALS_READABLE, "key_can_approve", "kubeconfig_readable"}
 )
 """True of a default setup. The verdict still names those that are a way around Remit."""
 _STANDING_NOTES: Final = _HARDENING | {

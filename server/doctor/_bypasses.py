@@ -14,6 +14,7 @@ from typing import Final
 
 from _remit import files as _files
 from _remit import hide_home
+from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
 from server._clients.config import McpHost
 from server._clients.files import config_file_of
@@ -44,7 +45,7 @@ WAYS: Final = {
     "account_has_root": "your account's access to root",
 }
 """The codes of the symptoms that are a way around Remit."""
-WITHOUT_SHELL: Final = ("direct_entry", "unwrapped_server", "server_sees_home")
+WITHOUT_SHELL: Final = (ErrorCode.DIRECT_ENTRY, "unwrapped_server", "server_sees_home")
 _ROOT_GROUPS: Final = frozenset({"docker", "lxd", "incus-admin", "libvirt", "disk"})
 _SUDO_TIMEOUT_S: Final = 10
 PROJECTS_MAX: Final = 500
@@ -88,7 +89,7 @@ def check_isolated_account(isolation: Isolation) -> Iterator[Symptom]:
     if os.access(isolation.home, os.X_OK):
         detail, fix = f"this account can enter {isolation.home}", f"Run agents as {isolation.person}, not as root."
         fix = fix if os.geteuid() == 0 else f"sudo chmod go= {isolation.home}"
-        yield Symptom(code="credentials_readable", severity=Severity.WARNING, detail=detail, fix=fix)
+        yield Symptom(code=ErrorCode.CREDENTIALS_READABLE, severity=Severity.WARNING, detail=detail, fix=fix)
     for detail, fix in _ways_to_root(isolation.person):
         yield Symptom(code="account_has_root", severity=Severity.WARNING, detail=detail, fix=fix)
     yield from check_own_kubeconfigs()
@@ -194,7 +195,7 @@ def _check_clients(config: Config) -> Iterator[Symptom]:
                 detail, has_direct = f'"{entry.name}" in {file.path} reaches {name} without approval', True
                 fix = f"Run `remit wrap --from {shlex.join((str(file.path), entry.name))}`"
                 fix += f" in {entry.project}." if entry.project else "."
-                yield Symptom(code="direct_entry", severity=Severity.WARNING, detail=detail, fix=fix)
+                yield Symptom(code=ErrorCode.DIRECT_ENTRY, severity=Severity.WARNING, detail=detail, fix=fix)
             elif is_connected:
                 others.append(f'"{entry.name}"')
         if others:

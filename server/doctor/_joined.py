@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import DIRECT
 from adapters.upstream.calls import SIGN_IN_NEEDED
 from execution.ports import Severity, Symptom
@@ -49,7 +50,7 @@ async def _check_sign_in(file: Path, url: str, *, offline: bool) -> Symptom:
         return Symptom(code="signed_in", severity=Severity.FINE)
     if token.code == SIGN_IN_NEEDED:
         fix = f"Run `{saved.options.get('command', 'remit join')}`. If you cannot log in, ask your administrator."
-        return _problem("sign_in_needed", "the server no longer accepts this sign-in", fix)
+        return _problem(ErrorCode.SIGN_IN_NEEDED, "the server no longer accepts this sign-in", fix)
     fix = "Check your network and the server's certificate, or ask your administrator whether Remit is running."
     return _problem("server_unreachable", "the token could not be renewed", fix)
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from _remit import platform as _platform
+from _remit.error_codes import ErrorCode
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
@@ -134,7 +135,7 @@ def _check_readable_credentials(config: Config) -> Symptom:
     if (role == "worker" and signing_keys.isdisjoint(readable)) or (role == "issuer" and issuer_keys == set(readable)):
         return Symptom(code="credentials_separated", detail=f"this user can read only what the {role} needs")
     return Symptom(
-        code="credentials_readable",
+        code=ErrorCode.CREDENTIALS_READABLE,
         severity=Severity.NOTE if config.settings.sandbox.start else Severity.WARNING,
         detail=f"{_format_paths(readable, config)}: an agent with a shell under this user could use them",
         fix=f"If your agent can run commands or read files here, {_another_user(config)}",

@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream._folders import folder_problem
 from adapters.upstream._programs import current_program
 from execution.core._calls.tools import wrapped_tool_name
@@ -70,8 +71,8 @@ def _check_programs(config: Config, name: str) -> Iterator[Symptom]:
     if programs and (problem := folder_problem(folder)):
         detail = f"the folder {folder}, in which {name} runs, {problem}"
         fix = f"Create or restore it, or correct `directory` in {file.source}."
-        yield Symptom(code="connect_folder_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)
+        yield Symptom(code=ErrorCode.CONNECT_FOLDER_MISSING, severity=Severity.PROBLEM, detail=detail, fix=fix)
     for program in (each for each in programs if each.startswith("/") and "${" not in each and not shutil.which(each)):
         detail = f"the program {program}, which runs {name}, is missing or not executable"
         fix = f"Install it, or correct `command` in {file.source}."
-        yield Symptom(code="connect_program_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)
+        yield Symptom(code=ErrorCode.CONNECT_PROGRAM_MISSING, severity=Severity.PROBLEM, detail=detail, fix=fix)

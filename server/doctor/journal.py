@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.policy.restrictions import lifted_without_signature
 from execution.ports import Severity, Symptom
 from execution.store._access import authority
@@ -37,7 +38,9 @@ WORKER_SEEN_S: Final = 60.0
 """Six worker heartbeats."""
 REVIEW_OLD_S: Final = 86_400.0
 APPROVAL_SOON_S: Final = 6 * 3_600.0
-SHUT: Final = frozenset({"database_missing", "database_broken", "database_unavailable", "write_lock_held"})
+SHUT: Final = frozenset(
+    {ErrorCode.DATABASE_MISSING, ErrorCode.DATABASE_BROKEN, ErrorCode.DATABASE_UNAVAILABLE, ErrorCode.WRITE_LOCK_HELD}
+)
 """Codes meaning that the journal cannot be opened, or only after a long wait."""
 _FULL: Final = "2"
 
@@ -48,10 +51,10 @@ def file_symptoms(database: Path) -> Iterator[Symptom]:
         found = diagnostics.examine_file(database)
     except FileNotFoundError:
         fix = "Restore remit.db and remit.db.incarnation from a backup, or create a new home with `remit init`."
-        yield Symptom(code="database_missing", severity=Severity.PROBLEM, detail=database.name, fix=fix)
+        yield Symptom(code=ErrorCode.DATABASE_MISSING, severity=Severity.PROBLEM, detail=database.name, fix=fix)
         return
     except StoreError as error:
-        code = "database_broken" if isinstance(error, StoreUnusable) else "database_unavailable"
+        code = ErrorCode.DATABASE_BROKEN if isinstance(error, StoreUnusable) else ErrorCode.DATABASE_UNAVAILABLE
         yield Symptom(code=code, severity=Severity.PROBLEM, detail=error.what, fix=error.fix)
         return
     yield _check_journal_mode(found)
@@ -93,7 +96,7 @@ def _check_other_processes(found: FileCondition, others: tuple[FileHolder, ...])
     if found.write_locked:
         fix = "Stop the process that has a write transaction open. No command is accepted or run until then."
         detail = f"for {diagnostics.LOCK_WAIT_S} s"
-        yield Symptom(code="write_lock_held", severity=Severity.PROBLEM, detail=detail, fix=fix)
+        yield Symptom(code=ErrorCode.WRITE_LOCK_HELD, severity=Severity.PROBLEM, detail=detail, fix=fix)
 
 
 async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
 from execution.views._conditions import WEBHOOK_FAILING, Condition
 from server._conditions.current import current_conditions
@@ -26,7 +27,7 @@ def condition_symptoms(conditions: Sequence[Condition]) -> list[Symptom]:
     """These are warnings, because the cause may have been corrected since a worker last tried."""
     symptoms = []
     for condition in conditions:
-        code = "system_changed" if condition.is_usable else FAILING
+        code = ErrorCode.SYSTEM_CHANGED if condition.is_usable else FAILING
         if condition.code == WEBHOOK_FAILING:
             code = WEBHOOK_FAILING
         detail = f"{condition.summary}. {condition.details}".strip()

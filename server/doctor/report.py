@@ -6,10 +6,11 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
 from execution.views._conditions import Condition
 
-FROZEN: Final = "frozen"
+FROZEN: Final = ErrorCode.FROZEN
 WAITING: Final = "commands_waiting"
 CLIENT_BROKEN: Final = "client_entry_broken"
 FAILING: Final = "system_unavailable"

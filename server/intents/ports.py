@@ -11,6 +11,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
 
+from _remit.error_codes import ErrorCode
 from adapters.links import PublicLinkChecker
 from adapters.oauth import AccessTokens
 from adapters.webhook import WebhookEndpoint
@@ -55,7 +56,7 @@ class StoredArtifacts:
         digest = ref.removeprefix(BY_HASH)
         found = await self._store.read(lambda conn: artifacts.get(conn, digest))
         if found is None or found.content is None:
-            raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+            raise Unprepared(FailureClass.PERMANENT, ErrorCode.ARTIFACT_MISSING)
         return found.content
 
     async def put(self, content: bytes, *, media_type: str, now_ms: int) -> str:

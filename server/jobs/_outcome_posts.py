@@ -6,6 +6,7 @@ import asyncio
 import re
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.unjournaled import send_unjournaled
 from adapters.webhook import WebhookEndpoint
 from execution._outcomes.sender import DEADLINE_S
@@ -42,7 +43,7 @@ async def post_event(config: Config, clock: Clock, agent: str, event: WebhookEve
         async with asyncio.timeout(DEADLINE_S):  # this includes the time to connect
             result = await send_unjournaled(endpoint.send(event), DEADLINE_S)
     except TimeoutError:
-        return "no_answer_in_time"
+        return ErrorCode.NO_ANSWER_IN_TIME
     except Unprepared as error:
         return error.code
     finally:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.outage import BUSY, CONDITION_CODES, is_outage
 from execution.engine.performer import Performer
 from execution.ports import Ports, Severity, SupportsProbe
@@ -38,7 +39,6 @@ PROBE_TIMEOUT_S: Final = 20.0
 AT_ONCE_MAX: Final = 2
 _TOOLS: Final = "tools"
 """The source of reports about a wrapped server's changed tools."""
-_SITE_REFUSAL: Final = "not_authorised"
 _SYSTEM_FAILURES: Final = frozenset(CONDITION_CODES.values()) - {BUSY}
 
 
@@ -166,14 +166,14 @@ class ServerWatch:
     async def _check_site(self, watched: _Watched, *, contact: bool) -> None:
         code = watched.seen
         watched.seen = None
-        was_refused = watched.report is not None and watched.report.code == _SITE_REFUSAL
-        if code == _SITE_REFUSAL or (code == "" and was_refused):
+        was_refused = watched.report is not None and watched.report.code == ErrorCode.NOT_AUTHORISED
+        if code == ErrorCode.NOT_AUTHORISED or (code == "" and was_refused):
             # One forbidden post gives this code too, and public data can be read with a wrong password.
             now_s = self._at.clock.boot_s()
             if now_s < watched.prompt_after_s and not contact:
                 return
             watched.prompt_after_s = now_s + PROMPTED_EVERY_S
-            code = "" if await self._site_works(watched.place) else _SITE_REFUSAL
+            code = "" if await self._site_works(watched.place) else ErrorCode.NOT_AUTHORISED
         elif code is None and contact and watched.report is not None:
             code = "" if await self._site_works(watched.place) else watched.report.code
         if code is not None:

@@ -11,6 +11,7 @@ import logging
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.unjournaled import send_unjournaled
 from execution.core.outcomes import FailureClass, Landed, Refused, Unprepared, Unsent, WriteOutcome, require_value
 from execution.core.request import Prepared
@@ -73,7 +74,7 @@ class AlertSender:
             log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
         transient = isinstance(result, Refused) and result.failure is FailureClass.TRANSIENT
         # 502 and 503 do not prove that nothing arrived, but a repeated alert does less harm than a lost one.
-        return not (isinstance(result, Unsent) or transient or code in ("http_502", "http_503"))
+        return not (isinstance(result, Unsent) or transient or code in (ErrorCode.HTTP_502, ErrorCode.HTTP_503))
 
     async def _send_alert_once(self, name: str, alert: Alert, alert_id: str) -> WriteOutcome:
         try:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from _remit import platform
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import sync_to_disk
 from execution.admin.erasure import erase
 from execution.admin.operations import OperationRefused
@@ -195,7 +196,7 @@ async def erase_everywhere(at: Installation, sha256: str, *, operator: str, reas
     try:
         commands = await erase(at.store, at.clock, sha256, operator=operator, reason=reason)
     except OperationRefused as error:
-        if error.code != "artifact_erased":
+        if error.code != ErrorCode.ARTIFACT_ERASED:
             raise
         known_gone = error
     reached, closed = await erase_in_archives(at.config, sha256, at.clock.now_ms())

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from starlette.types import Message, Send
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url, strict_json
 from capabilities.strict_json import StrictJsonError
 from capabilities.token import Claims
@@ -53,7 +54,7 @@ class BotRequests:
             )
             return replace(refusal, fix=fix)
         is_bot = bot_name(str(claims.get("sub")), str(claims.get("client_id")))
-        if is_bot and refusal.code not in ("revoked", "decision_closed", "clock_skew"):
+        if is_bot and refusal.code not in (ErrorCode.REVOKED, ErrorCode.DECISION_CLOSED, ErrorCode.CLOCK_SKEW):
             return replace(refusal, fix=f"The token is no longer valid. Get a new one from {source}, and retry.")
         return refusal
 
@@ -87,8 +88,10 @@ class HeldResponse:
         """Return the refusal if the call did nothing because its token is spent."""
         body = b"".join(message.get("body", b"") for message in self._messages)
         match json.loads(body) if b"token_exhausted" in body else None:
-            case {"result": {"isError": True, "structuredContent": {"code": "token_exhausted", "fix": str(fix)}}}:
-                return Refusal(code="token_exhausted", fix=fix)
+            case {
+                "result": {"isError": True, "structuredContent": {"code": ErrorCode.TOKEN_EXHAUSTED, "fix": str(fix)}}
+            }:
+                return Refusal(code=ErrorCode.TOKEN_EXHAUSTED, fix=fix)
             case _:
                 return None
 

@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import Proxy
 from capabilities._client_keys import KEY_VARIABLE, ClientKey, parse_client_key, sign_assertion
 from server.agent_api.errors import GatewayRefused, standard_refusal
@@ -57,7 +58,7 @@ class BotSignIn:
         """Return the refusal that says why the bot gets no token. The next call asks for one again."""
         self._renew_at_s = 0.0
         fix = f"The call did nothing, because the bot {self._name} cannot sign in: {cause}. Stop, and report this."
-        return GatewayRefused(standard_refusal("sign_in_needed", fix=fix))
+        return GatewayRefused(standard_refusal(ErrorCode.SIGN_IN_NEEDED, fix=fix))
 
     async def _renew(self) -> None:
         try:
@@ -72,7 +73,7 @@ class BotSignIn:
                 "The Remit server gave the bot no token, so nothing was sent. Retry later, or check the URL, the "
                 "network and the server's certificate."
             )
-            raise GatewayRefused(standard_refusal("gateway_unreachable", fix=fix)) from None
+            raise GatewayRefused(standard_refusal(ErrorCode.GATEWAY_UNREACHABLE, fix=fix)) from None
         self._current = token
         self._renew_at_s = self._clock.boot_s() + max(lifetime_s - _RENEW_BEFORE_S, lifetime_s / 2)
 
@@ -99,13 +100,15 @@ def load_bot_key(file: Path | None) -> ClientKey:
     from server.configuration.loader import environment_variable  # slow, and only a bot needs it
 
     if file is not None and not os.path.exists(file):  # the message omits the name, which may be the key itself
-        raise CommandFailed("usage", "The file of --key-file does not exist.", "Check its path.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "The file of --key-file does not exist.", "Check its path.", ExitCode.USAGE
+        )
     text = files.read_text(file, bytes_max=_KEY_BYTES_MAX) if file else environment_variable(KEY_VARIABLE)
     if not text.strip():
         fix = f"Set {KEY_VARIABLE} in the environment that the MCP client gives this command, or pass --key-file."
-        raise CommandFailed("usage", "The bot's key is missing.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The bot's key is missing.", fix, ExitCode.USAGE)
     try:
         return parse_client_key(text)
     except ValueError:
         fix = "Use all the lines that `remit bot add` printed, from BEGIN PRIVATE KEY to END PRIVATE KEY."
-        raise CommandFailed("usage", "The bot's key is not a private key.", fix, ExitCode.USAGE) from None
+        raise CommandFailed(ErrorCode.USAGE, "The bot's key is not a private key.", fix, ExitCode.USAGE) from None

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlencode, urlsplit
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings, Proxy
 from adapters.transport.unjournaled import send_unjournaled
@@ -52,7 +53,7 @@ class JoinedSignIn(StoredSignIn):
             "The Remit server could not be reached to renew the token, so nothing was sent. The user is still signed "
             "in. Retry later, or ask them to check their network and the server's certificate."
         )
-        raise GatewayRefused(standard_refusal("gateway_unreachable", fix=fix))
+        raise GatewayRefused(standard_refusal(ErrorCode.GATEWAY_UNREACHABLE, fix=fix))
 
     def ended_error(self) -> GatewayRefused:
         """Return the refusal that tells the agent how its user signs in again."""
@@ -62,7 +63,7 @@ class JoinedSignIn(StoredSignIn):
             f"This computer is no longer signed in to Remit, so the call did nothing. Ask the user to run `{command}` "
             "in a terminal, then retry. If they cannot sign in, they must ask Remit's administrator for access."
         )
-        return GatewayRefused(standard_refusal("sign_in_needed", fix=fix))
+        return GatewayRefused(standard_refusal(ErrorCode.SIGN_IN_NEEDED, fix=fix))
 
     async def replace(self, sign_in: SignIn) -> None:
         """Save a new sign-in, and ask the server to end the previous one. Raises KeyFileError or OSError."""

@@ -19,6 +19,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
+from _remit.error_codes import ErrorCode
 from execution.text._picture_advice import UPLOAD_PATH
 from server.agent_api.errors import RETRY_AFTER_S, standard_refusal
 from server.configuration._team import reachable_host
@@ -83,7 +84,7 @@ class Router:
             request.scope.update(path=path, raw_path=path.encode())  # not every client follows a redirect
         role = self._role_of(request.scope["path"])
         if not self._slots.take(role):
-            raise _retry_later("busy")
+            raise _retry_later(ErrorCode.BUSY)
         try:
             await self._forward(role, request, send)
         finally:
@@ -105,7 +106,7 @@ class Router:
             try:
                 response = await connection.handle_async_request(outgoing)
             except httpcore.ConnectError:
-                raise _retry_later("unavailable") from None
+                raise _retry_later(ErrorCode.UNAVAILABLE) from None
             except _CONNECTION_ERRORS:
                 log.warning("the %s did not respond to a request", role)
                 # Not a refusal: the request may have taken effect, and `remit connect` finds that out itself.

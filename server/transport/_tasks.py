@@ -19,6 +19,7 @@ from mcp_types.version import MODERN_PROTOCOL_VERSIONS
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server.agent_api.errors import Refusal
 from server.agent_api.results import problem_result
@@ -28,7 +29,7 @@ EXTENSION: Final = "io.modelcontextprotocol/tasks"
 GET_TASK: Final = "tasks/get"
 POLL_MS: Final = 2_000
 _TASK_ID: Final = re.compile(r"cmd_[0-9a-z]{26}")
-_TOKEN_RENEWABLE: Final = ("expired", "token_file_unreadable", "issued_before_restore")
+_TOKEN_RENEWABLE: Final = (ErrorCode.EXPIRED, ErrorCode.TOKEN_FILE_UNREADABLE, ErrorCode.ISSUED_BEFORE_RESTORE)
 
 Context = ServerRequestContext[Any, Any]
 

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 
 from mcp_types import CallToolResult
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.keyfile import read_token_file
 from server.agent_api.errors import GatewayRefused, standard_refusal
@@ -40,7 +41,7 @@ class TokenWait:
         if not _is_refused_as_expired(result):
             return result
         if self._is_disk_full() and self.current() == token:
-            raise GatewayRefused(standard_refusal("unavailable", fix=_DISK_FULL))
+            raise GatewayRefused(standard_refusal(ErrorCode.UNAVAILABLE, fix=_DISK_FULL))
         return await send() if await self.is_replaced(token) else result
 
     def current(self) -> str:
@@ -70,4 +71,4 @@ class TokenWait:
 def _is_refused_as_expired(result: object) -> bool:
     if not (isinstance(result, CallToolResult) and result.is_error and isinstance(result.structured_content, dict)):
         return False
-    return result.structured_content.get("code") == "expired" and "fix" in result.structured_content
+    return result.structured_content.get("code") == ErrorCode.EXPIRED and "fix" in result.structured_content

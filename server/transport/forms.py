@@ -9,6 +9,8 @@ from urllib.parse import parse_qsl
 
 from starlette.requests import Request
 
+from _remit.error_codes import ErrorCode
+
 FORM: Final = "application/x-www-form-urlencoded"
 BODY_S_MAX: Final = 10.0
 
@@ -51,5 +53,5 @@ async def read_body(request: Request, bytes_max: int, *, within_s: float | None 
                 if len(body) > bytes_max:
                     raise BadForm("payload_too_large", 413)
     except TimeoutError:
-        raise BadForm("body_too_slow", 408) from None
+        raise BadForm(ErrorCode.BODY_TOO_SLOW, 408) from None
     return bytes(body)

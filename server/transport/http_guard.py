@@ -19,6 +19,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from _remit.error_codes import ErrorCode
 from execution.store.errors import StoreError
 from server.agent_api.errors import RETRY_AFTER_S, Refusal, standard_refusal
 from server.configuration.listeners import ListenerSection
@@ -116,7 +117,7 @@ async def handle_with_timeout(
         await json_response(error.status, body(error.refusal), error.headers)(scope, receive, send)
     except StoreError as error:
         log.error("the journal cannot be used: %s", error.code)
-        found = standard_refusal("unavailable", retry_after_s=RETRY_AFTER_S)
+        found = standard_refusal(ErrorCode.UNAVAILABLE, retry_after_s=RETRY_AFTER_S)
         await json_response(503, body(found), {"Retry-After": f"{RETRY_AFTER_S:.0f}"})(scope, receive, send)
     except ClientDisconnect:
         log.debug("a client disconnected before sending its whole request")

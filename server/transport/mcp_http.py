@@ -24,6 +24,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 from starlette.types import Message as Received
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CredentialError
 from capabilities.token import Capability
 from execution.text._picture_advice import UPLOAD_PATH
@@ -257,7 +258,7 @@ class McpRequestGuard:
             found = error.refusal
         if self._bots is not None:
             found = self._bots.with_sign_in_advice(found, value or "")
-        raise self._token_challenge(401, found, None if found.code == "no_token" else "invalid_token")
+        raise self._token_challenge(401, found, None if found.code == ErrorCode.NO_TOKEN else "invalid_token")
 
     async def _check_tool_is_allowed(self, message: Message, capability: Capability) -> None:
         if isinstance(message, mcp_types.JSONRPCRequest) and message.method == CALL_TOOL:
@@ -300,7 +301,7 @@ class McpRequestGuard:
                     self._bodies.reserve(len(chunk))
                     body += chunk
         except TimeoutError:
-            raise HttpRefused(408, standard_refusal("body_too_slow")) from None
+            raise HttpRefused(408, standard_refusal(ErrorCode.BODY_TOO_SLOW)) from None
 
 
 def _check_request_headers(request: Request) -> None:
@@ -330,7 +331,7 @@ def _calls_wrapped_read(message: Message) -> bool:
 
 
 def _busy_error() -> HttpRefused:
-    return HttpRefused(503, standard_refusal("busy", retry_after_s=1), {"Retry-After": "1"})
+    return HttpRefused(503, standard_refusal(ErrorCode.BUSY, retry_after_s=1), {"Retry-After": "1"})
 
 
 def _too_large_error(bytes_max: int) -> HttpRefused:

@@ -22,6 +22,7 @@ from mcp.server.lowlevel import Server
 from mcp.shared.exceptions import MCPError
 from pydantic import ValidationError
 
+from _remit.error_codes import ErrorCode
 from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import trace_context_to_store
@@ -244,9 +245,9 @@ def parse_message(raw: bytes) -> Message:
     except StrictJsonError as error:
         if str(error) == strict_json.TOO_MANY_VALUES:
             fix = f"A request may have at most {MESSAGE_VALUES_MAX} JSON values. Nothing was done. Split the call."
-            raise GatewayRefused(standard_refusal("not_json", fix=fix, limit=MESSAGE_VALUES_MAX)) from None
+            raise GatewayRefused(standard_refusal(ErrorCode.NOT_JSON, fix=fix, limit=MESSAGE_VALUES_MAX)) from None
         fix = f"Send one JSON-RPC message as strict JSON ({error})."
-        raise GatewayRefused(standard_refusal("not_json", fix=fix)) from None
+        raise GatewayRefused(standard_refusal(ErrorCode.NOT_JSON, fix=fix)) from None
     if isinstance(value, list):
         raise refusal_error("batch_not_supported")
     try:
@@ -275,11 +276,11 @@ def _request_id_of(raw: bytes) -> int | str | None:
 
 def error_body(found: Refusal, request: bytes = b"") -> Mapping[str, Any]:
     """Build the JSON-RPC error for a message that reached no tool. Without its ID, a client would keep waiting."""
-    code = mcp_types.PARSE_ERROR if found.code == "not_json" else mcp_types.INVALID_REQUEST
+    code = mcp_types.PARSE_ERROR if found.code == ErrorCode.NOT_JSON else mcp_types.INVALID_REQUEST
     data = problem_result(found).model_dump(mode="json", exclude_none=True)
     request_id = _request_id_of(request)
     message = found.code
-    if found.code == "not_json" and request_id is not None:
+    if found.code == ErrorCode.NOT_JSON and request_id is not None:
         # Most clients show a model only the message, so the advice has to be part of it.
         message = f"{found.code}: {found.fix}"
     return {"jsonrpc": "2.0", "id": request_id, "error": {"code": code, "message": message, "data": data}}

@@ -33,6 +33,7 @@ from mcp.server.auth.provider import (
 from mcp.shared.auth import InvalidRedirectUriError, OAuthClientInformationFull, OAuthToken
 from pydantic import AnyUrl, ValidationError
 
+from _remit.error_codes import ErrorCode
 from capabilities.errors import CredentialError, IssueError
 from capabilities.identifiers import is_id
 from capabilities.issuer import DecisionRecord, TokenRequest
@@ -302,7 +303,8 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
             scopes = [token_scope(tenant=self._at.tenant, iss=self._settings.gateway.issuer, jti=grant.token_id)]
             issued_s = grant.issued_s
         check = partial(token_refusal, scopes=scopes, issued_s=issued_s, expires_s=decision.valid_until_s)
-        if (code := await self._at.store.read(check)) not in (None, "clock_skew"):  # `tokens.issue` reports expiry
+        code = await self._at.store.read(check)
+        if code not in (None, ErrorCode.CLOCK_SKEW):  # `tokens.issue` reports expiry
             raise TokenError("invalid_grant", code)
 
     def _token_request(self, client_id: str, decision: DecisionRecord) -> TokenRequest:

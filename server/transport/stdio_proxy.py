@@ -29,6 +29,7 @@ from mcp.shared.inbound import MCP_METHOD_HEADER, MCP_NAME_HEADER, MCP_PROTOCOL_
 from mcp_types.version import LATEST_MODERN_VERSION, MODERN_PROTOCOL_VERSIONS
 from pydantic import ValidationError
 
+from _remit.error_codes import ErrorCode
 from _remit.tls import client_tls_context, context_without_trust
 from adapters.transport.network import Proxy, tls_context
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
@@ -55,7 +56,7 @@ IDLE_S_MAX: Final = 5.0
 READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
 _SIGNED_OUT_RELIST_S: Final = 60.0
-_RENEWABLE: Final = frozenset({*CredentialCode, "issued_before_restore", "decision_closed"}) - {
+_RENEWABLE: Final = frozenset({*CredentialCode, ErrorCode.ISSUED_BEFORE_RESTORE, ErrorCode.DECISION_CLOSED}) - {
     CredentialCode.CREDENTIAL_IN_ARGUMENTS
 }
 """Refusals of a request's token, which the gateway makes before it reads the request."""
@@ -183,7 +184,7 @@ class RemoteGateway:
                     break
             except GatewayRefused as error:
                 refused = token if error.refusal.code in tuple(CredentialCode) else refused
-                if error.refusal.code == "sign_in_needed":
+                if error.refusal.code == ErrorCode.SIGN_IN_NEEDED:
                     await asyncio.sleep(_SIGNED_OUT_RELIST_S)
             except NoGatewayResponse:
                 continue
@@ -259,7 +260,7 @@ class RemoteGateway:
         except NoGatewayResponse as error:
             log.warning("no response to a call of %s: %s", params.name[:64], error)
             is_read = params.name in READS or params.name.startswith("query_")
-            return refused_result(standard_refusal("no_answer" if is_read else "outcome_unknown"))
+            return refused_result(standard_refusal(ErrorCode.NO_ANSWER if is_read else ErrorCode.OUTCOME_UNKNOWN))
 
     async def _send_rpc_request(
         self, method: str, params: Mapping[str, Any], seconds: float, *, tasks: bool = False, token: str | None = None
@@ -275,7 +276,7 @@ class RemoteGateway:
         response = await send(token)
         if _needs_new_token(response):
             response = await send(await _current_token(self._sign_in, seconds, instead_of=token))
-        if _tool_refusal_code(response) in ("decision_closed", "decision_exhausted"):
+        if _tool_refusal_code(response) in (ErrorCode.DECISION_CLOSED, ErrorCode.DECISION_EXHAUSTED):
             raise self._sign_in.ended_error()
         return response
 
@@ -291,9 +292,11 @@ class RemoteGateway:
             fix = (
                 "The proxy refused the connection, so nothing was sent. Ask the user to check `remit connect --proxy`."
             )
-            raise GatewayRefused(standard_refusal("gateway_unreachable", fix=fix)) from None
+            raise GatewayRefused(standard_refusal(ErrorCode.GATEWAY_UNREACHABLE, fix=fix)) from None
         except _UNSENT as error:
-            code = "gateway_untrusted" if isinstance(_root_cause(error), ssl.SSLError) else "gateway_unreachable"
+            code = (
+                "gateway_untrusted" if isinstance(_root_cause(error), ssl.SSLError) else ErrorCode.GATEWAY_UNREACHABLE
+            )
             raise GatewayRefused(standard_refusal(code)) from None
         except TimeoutError:
             raise NoGatewayResponse(f"timed out after {seconds:.0f} s") from None
@@ -391,7 +394,7 @@ async def _current_token(sign_in: RenewingTokens, seconds: float, *, instead_of:
         async with asyncio.timeout(seconds):
             return await sign_in.token(instead_of=instead_of)
     except TimeoutError:
-        raise GatewayRefused(standard_refusal("gateway_unreachable")) from None
+        raise GatewayRefused(standard_refusal(ErrorCode.GATEWAY_UNREACHABLE)) from None
 
 
 def _needs_new_token(response: GatewayResponse) -> bool:
@@ -399,7 +402,7 @@ def _needs_new_token(response: GatewayResponse) -> bool:
     refusal = _gateway_refusal(response.document)
     if refusal is not None:
         return refusal.code in _RENEWABLE
-    return _tool_refusal_code(response) == "token_exhausted"
+    return _tool_refusal_code(response) == ErrorCode.TOKEN_EXHAUSTED
 
 
 def _tool_refusal_code(response: GatewayResponse) -> str | None:
@@ -413,7 +416,7 @@ def _tool_refusal_code(response: GatewayResponse) -> str | None:
 def _awaits_renewal(result: mcp_types.CallToolResult | Task) -> bool:
     """Whether the call changed nothing because its token is spent, and a new one is about to be written."""
     found = result.structured_content if isinstance(result, mcp_types.CallToolResult) and result.is_error else None
-    is_spent = isinstance(found, dict) and found.get("code") == "token_exhausted"
+    is_spent = isinstance(found, dict) and found.get("code") == ErrorCode.TOKEN_EXHAUSTED
     return is_spent and isinstance(found, dict) and 0 < (found.get("retry_after_s") or 0) <= RENEWAL_S_MAX
 
 

@@ -20,6 +20,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp
 
+from _remit.error_codes import ErrorCode
 from capabilities import strict_json
 from capabilities._reads import READ_TYPE, read_details, split_reads
 from capabilities.assertion import AssertionVerifier, ClientAssertion
@@ -195,7 +196,7 @@ class TokenEndpoint:
         """`scope` is ignored (RFC 6749 §3.3) and `resource` is optional, because many clients cannot choose them."""
         name = authenticated_bot(config.settings, authorization, form, self._at.clock.now_ms())
         if name is None:
-            raise _invalid_client_error("wrong_client_secret")
+            raise _invalid_client_error(ErrorCode.WRONG_CLIENT_SECRET)
         await self._check_rate(config, name)
         if form.get("resource", "").removesuffix("/") not in ("", config.settings.http.url()):
             raise TokenRequestRefused(error="invalid_target", code="wrong_audience")
@@ -223,7 +224,7 @@ class TokenEndpoint:
         limit = _BOT_REQUESTS_MAX if config.settings.client[name].owner else REQUESTS_MAX
         again_s = await self._rates.take_shared(f"client:{CLIENT_PREFIX}{name}", limit)
         if again_s > 0:
-            raise TokenRequestRefused(error="slow_down", code="rate_limited", status=429, again_s=again_s)
+            raise TokenRequestRefused(error="slow_down", code=ErrorCode.RATE_LIMITED, status=429, again_s=again_s)
 
     async def _issue_token(
         self, config: Config, name: str, form: Mapping[str, str], once: Callable[[Connection], bool]
@@ -293,7 +294,7 @@ class TokenEndpoint:
             parse = partial(parse_details, location=settings.gateway.audience, custom=settings.intent)
             return replace(narrow_request(widest, () if reads and not others else parse(others)), reads=reads)
         except (StrictJsonError, UnicodeEncodeError):
-            raise TokenRequestRefused(error="invalid_authorization_details", code="not_json") from None
+            raise TokenRequestRefused(error="invalid_authorization_details", code=ErrorCode.NOT_JSON) from None
         except (CredentialError, IssueError) as error:
             raise TokenRequestRefused(error="invalid_authorization_details", code=error.code) from None
 
@@ -322,7 +323,9 @@ async def _respond_or_refuse(response: Awaitable[Response]) -> Response:
         refused = TokenRequestRefused(error="invalid_request", code=error.code, status=error.status)
     except (StoreError, KeyFileError, ConfigError) as error:
         log.error("cannot issue tokens: %s", error)
-        return _refusal_response(TokenRequestRefused(error="temporarily_unavailable", code="unavailable", status=503))
+        return _refusal_response(
+            TokenRequestRefused(error="temporarily_unavailable", code=ErrorCode.UNAVAILABLE, status=503)
+        )
     log.info("token request refused: %s, %s", refused.error, refused.code)
     return _refusal_response(refused)
 
@@ -333,7 +336,7 @@ def _invalid_client_error(code: str) -> TokenRequestRefused:
 
 def _refusal_response(error: TokenRequestRefused) -> Response:
     headers = {"WWW-Authenticate": "private_key_jwt"} if error.status == 401 else {}
-    if error.code == "wrong_client_secret":
+    if error.code == ErrorCode.WRONG_CLIENT_SECRET:
         headers["WWW-Authenticate"] = 'Basic realm="remit"'
     if error.again_s:
         headers["Retry-After"] = str(int(error.again_s))

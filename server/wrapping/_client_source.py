@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import parse_qsl
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import NetworkSettings
 from execution.api._secrets.names import may_name_secret
 from execution.core.outcomes import Unprepared
@@ -111,7 +112,7 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
     try:
         listed = _mcp_source._ask_server(**fields | {"headers": headers, "secrets": hidden}, network=network)
     except Unprepared as error:
-        if error.code != "not_authenticated" or has_credential:
+        if error.code != ErrorCode.NOT_AUTHENTICATED or has_credential:
             raise _mcp_source._listing_error(error, "Check its URL and headers.") from None
         return _signed_in_source(name, server, network)
     system, secrets = dict(source.system), dict(source.secrets)
@@ -134,7 +135,7 @@ def _signed_in_source(name: str, server: ClientServer, network: NetworkSettings)
     if server.connection.headers or not sys.stdin.isatty():
         first = "Check its headers" if server.connection.headers else "Run this in a terminal"
         fix = f"{first}, or sign in with `{sign_in.command(name)}` and then run this again."
-        raise CommandFailed("not_authenticated", "The server asks for a sign-in.", fix)
+        raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, "The server asks for a sign-in.", fix)
     return _mcp_source.source_from_sign_in(
         name,
         server.connection.url,

@@ -17,6 +17,7 @@ import tomlkit
 
 from _remit import files as _files
 from _remit import platform
+from _remit.error_codes import ErrorCode
 from adapters.upstream.sign_ins import StoredSignIn
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.api.model import secret_fields
@@ -69,7 +70,9 @@ def check_home_is_private(home: Path, command: Sequence[str]) -> None:
 def check_text(name: str, text: str) -> None:
     """Raise CommandFailed unless the file would load."""
     if len(text.encode()) > SERVER_BYTES_MAX:
-        raise CommandFailed("too_large", f"The tools take more than {SERVER_BYTES_MAX} bytes.", "Wrap fewer tools.")
+        raise CommandFailed(
+            ErrorCode.TOO_LARGE, f"The tools take more than {SERVER_BYTES_MAX} bytes.", "Wrap fewer tools."
+        )
     try:
         WrappedServer(with_history(parse_wrapped_file(text, name), None), IntentRuntime()).intents()
     except ConfigError as error:
@@ -83,7 +86,9 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         platform.lock_file(lock.fileno(), wait=True)
         config = load_config(home)
         if current_text(config, name) != before:
-            raise CommandFailed("conflict", f"The file of {name} was edited meanwhile.", "Run this command again.")
+            raise CommandFailed(
+                ErrorCode.CONFLICT, f"The file of {name} was edited meanwhile.", "Run this command again."
+            )
         replaced = _replaced_kubeconfigs(config, name, source)
         keys = {"file": wrapped_server_file(config, name), **source.settings}
         for key, value in source.secrets.items():

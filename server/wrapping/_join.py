@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from mcp.client.auth import OAuthFlowError
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import NetworkSettings, is_certificate_error
@@ -58,7 +59,7 @@ async def is_invitation_refused(url: str, invitation: str, network: NetworkSetti
     if isinstance(reply, NoReply):
         return False
     try:
-        return parse_object(reply.body).get("error") == "invitation_expired"
+        return parse_object(reply.body).get("error") == ErrorCode.INVITATION_EXPIRED
     except UnreadableResponse:
         return False
 
@@ -72,7 +73,7 @@ async def sign_in_to_remit(url: str, invitation: str, client_name: str, network:
             return await run_sign_in_flow(url, network, None, None, {}, browser=browser, client_name=client_name)
     except (OAuthFlowError, OSError, ValueError) as error:
         cause, fix = _explain(error, origin_of(url), has_opened=browser.has_opened)
-        raise CommandFailed("not_authenticated", f"The sign-in failed: {cause}.", fix, ExitCode.AUTH) from None
+        raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, f"The sign-in failed: {cause}.", fix, ExitCode.AUTH) from None
 
 
 def _explain(error: Exception, origin: str, *, has_opened: bool) -> tuple[str, str]:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from _remit.files import FileError
 from capabilities.keyfile import PRIVATE_MODE
 from server._backup.backup import _unused_path
@@ -59,7 +60,9 @@ def replace_entries(
         for entry, server in sorted(moved, key=lambda each: len(each[0].table)):
             if entry not in entries:
                 fix = "Its server is wrapped. Quit the client and run this again."
-                raise CommandFailed("conflict", f'The entry "{entry.name}" in {file.path} was changed meanwhile.', fix)
+                raise CommandFailed(
+                    ErrorCode.CONFLICT, f'The entry "{entry.name}" in {file.path} was changed meanwhile.', fix
+                )
             place = ClientTable(client=file.client, file=file.path, table=entry.table)
             has_remit = any(
                 each.is_remit and (each.table == entry.table or not each.project) for each in file.entries()
@@ -127,7 +130,7 @@ def files_with_entries_back(record: MovedEntries, servers: Collection[str], *, w
             file.put(table, moved.name, moved.written, moved.following)
         elif present != [file.values_of(table, moved.name, moved.written)]:
             problem = f'{file.path} has another entry named "{moved.name}", so the original cannot be put back.'
-            raise CommandFailed("conflict", problem, "Nothing was changed. Rename or remove that entry.")
+            raise CommandFailed(ErrorCode.CONFLICT, problem, "Nothing was changed. Rename or remove that entry.")
     for place in (place for place in record.remit_added if without_remit and place.file.exists()):
         if any((each.table, each.name) == (place.table, SERVER) for each in file_of(place).entries()):
             file_of(place).take_out(place.table, SERVER)

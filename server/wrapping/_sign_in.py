@@ -16,6 +16,7 @@ from mcp.client.auth import OAuthClientProvider, OAuthFlowError, OAuthRegistrati
 from mcp.client.auth.oauth2 import OAuthContext
 from mcp.shared.auth import OAuthClientInformationFull, OAuthClientMetadata, OAuthMetadata, OAuthToken
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import NetworkSettings
 from adapters.upstream.mcp_http import run_oauth_flow
 from adapters.upstream.sign_ins import SignIn
@@ -106,7 +107,7 @@ def sign_in(
         if named := re.search(r"metadata issuer mismatch: (\S+) != (\S+)", cause):
             cause = f"the MCP server names the OAuth server {named[2]}, which calls itself {named[1]}"
             fix = f"If both belong to the provider, add --issuer {shlex.quote(named[1])}"
-    raise CommandFailed("not_authenticated", f"The sign-in failed: {cause}.", fix)
+    raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, f"The sign-in failed: {cause}.", fix)
 
 
 def describe_sign_in(name: str, tokens: SignIn) -> str:

@@ -2,7 +2,8 @@
 
 A code is a text in one of these places: a parameter, field, variable or key named `code` or `..._code`, a table named
 `..._CODES`, an enum named `...Code`, or the result of a function named `..._code` or `..._refusal`. Constants and their
-tables are followed. In a formatted text, `*` stands for each computed part.
+tables are followed. In a formatted text, `*` stands for each computed part. A member of `ErrorCode` counts where it is
+used, like the text that it stands for.
 
 Functions are matched by name, and a code that travels only under other names is not found.
 """
@@ -83,7 +84,7 @@ class CodeFinder:
             case ast.Dict():
                 pairs = zip(node.keys, node.values, strict=True)
                 yield from (value for key, value in pairs if isinstance(key, ast.Constant) and key.value == "code")
-            case ast.ClassDef() if node.name.endswith("Code"):
+            case ast.ClassDef() if node.name.endswith("Code") and node.name != "ErrorCode":
                 yield from (member.value for member in node.body if isinstance(member, ast.Assign))
             case ast.FunctionDef() if CODE_NAME.search(node.name) or node.name.endswith("_refusal"):
                 yield from (inner.value for inner in ast.walk(node) if isinstance(inner, ast.Return))
@@ -114,6 +115,8 @@ class CodeFinder:
                 yield text
             case ast.JoinedStr(values=parts):
                 yield "".join(part.value if isinstance(part, ast.Constant) else "*" for part in parts)
+            case ast.Attribute(value=ast.Name(id="ErrorCode"), attr=member):
+                yield member.lower()
             case ast.Name(id=name) | ast.Attribute(attr=name) if name.isupper():
                 for origin, value in self.constants.find(name, path):
                     if name_of(value) != name:

@@ -66,6 +66,8 @@ class Conflict(Rejected): ...
         ('class KeyCode(StrEnum):\n WEAK = "first"', {"first"}),
         ('def approver_refusal(): return "first"', {"first"}),
         ('facts = {"code": "first", "step": "text"}', {"first"}),
+        ('Rejected(ErrorCode.FIRST, "text")', {"first"}),
+        ('LATE = ErrorCode.FIRST\nRejected(LATE, "text")', {"first"}),
         ('ValueError("text")', set()),
     ],
 )

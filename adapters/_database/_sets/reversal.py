@@ -17,7 +17,7 @@ from adapters._database.rows.cascades import Cascade
 from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class SetReversal:
@@ -146,7 +146,7 @@ class SetReversal:
         if wrong:
             name = row_name(self._source.dialect, rows.table, rows.at(wrong[:1]).changes(1)[0].row)
             message = f"A trigger or rule kept {name} from being restored, so the undo was rolled back."
-            raise Rejected("outcome_differs", message)
+            raise Rejected(ErrorCode.OUTCOME_DIFFERS, message)
 
 
 def _assignable(table: Table, names: Iterable[str]) -> list[str]:

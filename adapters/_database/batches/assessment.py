@@ -36,7 +36,7 @@ from adapters._database.review.summary import rows
 from adapters._database.rows import display
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.rows.source import RowSource, open_catalog
-from remit import Rejected, report_progress
+from remit import ErrorCode, Rejected, report_progress
 
 
 @dataclass(frozen=True)
@@ -94,7 +94,7 @@ async def assess(database: Database, statements: Sequence[Requested], ignored: S
         advice = "In an INSERT, use one SELECT that lists each value."
         raise not_in_batches(f"Its rows are unknown, because {reason}. {advice}") from None
     except Rejected as error:
-        if error.code != "timeout":
+        if error.code != ErrorCode.TIMEOUT:
             raise
         raise Rejected(
             TOO_LARGE,

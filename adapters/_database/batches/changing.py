@@ -24,7 +24,7 @@ from adapters._database.rows.source import RowSource
 from adapters._database.side_effects.counters import RowCounter
 from adapters._database.write.runner import StatementRunner
 from adapters._database.write.verification import other_outcome
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def change_rows(target: Target, screened: Screened) -> list[Group]:
@@ -172,7 +172,7 @@ def _once_each(derivation: SearchDerivation, before: Columns, expected: Columns)
         return before, expected
     if len(set(zip(keys, *expected.values(), strict=True))) > len(positions):
         message = f"The join matches a row of {derivation.table.label} twice, with different new values."
-        raise Rejected("ambiguous_update", message)
+        raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, message)
     kept = list(positions.values())
     return take(before, kept), take(expected, kept)
 

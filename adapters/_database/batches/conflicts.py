@@ -15,7 +15,7 @@ from adapters._database.connection.client import Database
 from adapters._database.rows.cascades import BLOCKING
 from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def judge_saved(database: Database, source: RowSource, saved: Sequence[RowSet], position: Position) -> Judgement:
@@ -94,7 +94,7 @@ async def _referenced_families(storage: SetStorage, rows: RowSet, key: ForeignKe
         if (key.on_delete if rows.action == "insert" else key.on_update) in BLOCKING:
             return set()  # the database refuses it
         message = f"The undo could change rows of {child.label}, which Remit's writer may not read."
-        raise Rejected("permission_denied", message)
+        raise Rejected(ErrorCode.PERMISSION_DENIED, message)
     values = rows.values
     if not values.keys() >= set(key.parent_columns):
         values, _ = await storage.by_key(rows.table, rows.keys, key.parent_columns)

@@ -27,11 +27,11 @@ from adapters._database.markers import Marker, Record
 from adapters._database.preview.prediction import COUNT_DIFFERS
 from adapters._database.rows.source import RowSource, TooManyRows, open_catalog
 from adapters._database.write.verification import CHANGED
-from remit import Batch, Call, Progress, Rejected, Result, Unavailable
+from remit import Batch, Call, ErrorCode, Progress, Rejected, Result, Unavailable
 
 _RACES: Final = (CHANGED, COUNT_DIFFERS)
 """Someone changed a row between two statements of a batch."""
-_SMALLER_MAY_WORK: Final = ("timeout", "outcome_differs")
+_SMALLER_MAY_WORK: Final = (ErrorCode.TIMEOUT, ErrorCode.OUTCOME_DIFFERS)
 _SETBACKS_BEFORE_OUTAGE: Final = 2
 """A smaller batch may get past a lack of memory. After that, the database's own error is reported as an outage."""
 _CONTENTION: Final = "a locked row or a busy database"
@@ -163,7 +163,7 @@ class Job(ABC):
             ) from None
         except Rejected as error:
             if (self.pace.rows > 1 or not self.pace.setbacks) and error.code in (*_RACES, *_SMALLER_MAY_WORK):
-                raise _Setback(_TOO_SLOW if error.code == "timeout" else "") from None
+                raise _Setback(_TOO_SLOW if error.code == ErrorCode.TIMEOUT else "") from None
             raise
         network_s = (marker.session.requests - earlier_requests) * round_trip_s
         return self.pace.after_batch(rows, now_s() - began_s, network_s)

@@ -13,7 +13,7 @@ from typing import Final
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.dialect import Dialect
 from adapters._database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 MOVE_FORM: Final = (
     "`WITH moved AS (DELETE FROM t WHERE ... RETURNING *) INSERT INTO archive SELECT * FROM moved`, "
@@ -93,5 +93,5 @@ def parse_move(sql: str, kind: str) -> Move | None:
     words = move.returned.words | move.selected.words
     if not (is_complete and reads_only_moved) or words & _BEYOND_ONE_ROW or "with" in move.insertion.words:
         message = f"In batches, each deleted row must give one new row by itself. Write {MOVE_FORM}."
-        raise Rejected("unsupported_statement", message)
+        raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)
     return move

@@ -16,11 +16,10 @@ from adapters._database.batches.forbidden_rows import FORBIDDEN
 from adapters._database.rows.changes import CHANGED_SINCE
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
-_CONFLICTS: Final = (CHANGED_SINCE, "constraint_violated")
-_DENIED: Final = "permission_denied"
-_BY_TRIGGERS: Final = ("refused_by_trigger", "outcome_differs")
+_CONFLICTS: Final = (CHANGED_SINCE, ErrorCode.CONSTRAINT_VIOLATED)
+_BY_TRIGGERS: Final = (ErrorCode.REFUSED_BY_TRIGGER, ErrorCode.OUTCOME_DIFFERS)
 
 
 @dataclass
@@ -55,7 +54,7 @@ async def restore_families(
             pending += [(half, of_families(sets, half)) for half in (some[middle:], some[:middle])]
             continue
         if error:
-            reason = FORBIDDEN if error.code == _DENIED else "in conflict with a constraint"
+            reason = FORBIDDEN if error.code == ErrorCode.PERMISSION_DENIED else "in conflict with a constraint"
             if error.code in _BY_TRIGGERS:
                 outcome.refusals.append(error)
                 reason = "refused by a trigger"
@@ -75,7 +74,7 @@ async def _try(source: RowSource, sets: list[RowSet], outcome: Restoration, *, i
         with without_hidden_values(source.catalog.loaded(), source.dialect.kind):
             outcome.overwritten |= await SetReversal(source, sets).run()
     except Rejected as error:
-        is_by_policy = error.code == _DENIED and "row-level security" in error.message
+        is_by_policy = error.code == ErrorCode.PERMISSION_DENIED and "row-level security" in error.message
         if error.code not in (*_CONFLICTS, *_BY_TRIGGERS) and not is_by_policy:
             raise
         refusal = error

@@ -17,7 +17,7 @@ from adapters._database.rows.catalog import Column
 from adapters._database.rows.changes import known
 from adapters._database.rows.display import shown_safely
 from adapters._database.rows.timestamps import holds_times
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _NUMBER: Final = re.compile(r"(tiny|small|medium|big)?int(eger)?|numeric|decimal|real|float|double( precision)?", re.I)
 _TIME: Final = re.compile(r"date|datetime|timestamp( with(out)? time zone)?|TEXT")
@@ -86,7 +86,9 @@ async def _distinct_count(target: Target, matches: int) -> int:
         return matches
     count = await target.derivation.count()
     if target.action == "update" and count != matches:
-        raise Rejected("ambiguous_update", f"The join matches some rows of {target.table.label} more than once.")
+        raise Rejected(
+            ErrorCode.AMBIGUOUS_UPDATE, f"The join matches some rows of {target.table.label} more than once."
+        )
     return count
 
 

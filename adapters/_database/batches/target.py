@@ -18,7 +18,7 @@ from adapters._database.rows.catalog import Column, Table, Trigger
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import Action
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 @dataclass(frozen=True)
@@ -167,4 +167,4 @@ async def _derive(source: RowSource, screened: Screened) -> SearchDerivation | I
 
 def not_in_batches(reason: str) -> Rejected:
     """Return the refusal of a call that cannot be divided."""
-    return Rejected("unsupported_statement", f"This call cannot use `in_batches`. {reason}")
+    return Rejected(ErrorCode.UNSUPPORTED_STATEMENT, f"This call cannot use `in_batches`. {reason}")

@@ -29,7 +29,7 @@ from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.statement.clauses import Action
 from adapters._database.undo.reversal import reversed_changes
 from adapters._database.undo.transaction import original_marker, page_labels, require_record
-from remit import Call, Change, Preview, Rejected
+from remit import Call, Change, ErrorCode, Preview, Rejected
 
 _LEFT: Final = (
     "A row is left as it is if someone has since edited the values that the command wrote, or if it now conflicts "
@@ -47,7 +47,9 @@ async def preview(call: Call[Any, Database]) -> Preview:
         position = await read_position(original)
         numbers = pending_chunks(position)
         if not numbers:
-            raise Rejected("nothing_to_undo", "The database shows that the command has no rows left to restore.")
+            raise Rejected(
+                ErrorCode.NOTHING_TO_UNDO, "The database shows that the command has no rows left to restore."
+            )
         source = RowSource(session, catalog, sees_hidden=True)
         pending = await PendingRows.load(source, original, position, numbers[0])
         migrations = [pending.migration]

@@ -20,7 +20,7 @@ from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.changes import Unknown
 from adapters._database.rows.dialect import Misfit, column_list
 from adapters._database.settings import quoted
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _LENGTH: Final = re.compile(r"(?:var)?char(?:acter)?(?: varying)?\((\d+)\)")
 _MAY_STOP: Final = "The change may stop halfway."
@@ -39,7 +39,7 @@ async def find_violations(target: Target, cells: Sequence[Cell], found: Survey) 
         elif count and may_be_corrected:
             warnings.append(f"Unless a trigger corrects it, {problem} in {rows(count)}. {_MAY_STOP}")
         elif count:
-            raise Rejected("constraint_violated", f"In {rows(count)} of {target.table.label}, {problem}.")
+            raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, f"In {rows(count)} of {target.table.label}, {problem}.")
     return warnings
 
 
@@ -99,7 +99,7 @@ def _require_in_range(target: Target, cell: Cell, found: Survey) -> None:
                 target.source.dialect.fitted(value, cell.column)
         except Misfit as misfit:
             name = f"{target.table.label}.{cell.column.name}"
-            raise Rejected("invalid_value", f"A value {misfit} for {name} ({cell.column.type}).") from None
+            raise Rejected(ErrorCode.INVALID_VALUE, f"A value {misfit} for {name} ({cell.column.type}).") from None
 
 
 async def _count(target: Target, values: Mapping[str, str], names: Sequence[str], condition: str) -> int | None:
@@ -166,6 +166,6 @@ async def _blocking_rows(target: Target) -> AsyncIterator[str]:
                 continue
             if child.root not in cascaded and not any(each.may_write(child.name) for each in target.triggers):
                 raise Rejected(
-                    "constraint_violated", f"Rows of {child.label} {reference}. Delete or change them first."
+                    ErrorCode.CONSTRAINT_VIOLATED, f"Rows of {child.label} {reference}. Delete or change them first."
                 )
             yield f"Rows of {child.label} {reference}, and may not be removed in the same batch. {_MAY_STOP}"

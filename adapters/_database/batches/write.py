@@ -41,7 +41,7 @@ from adapters._database.rows.display import row_key
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource
 from adapters._database.write.verification import CHANGED
-from remit import Batch, Call, Rejected, Result
+from remit import Batch, Call, ErrorCode, Rejected, Result
 
 _SPOOL_MEMORY_BYTES: Final = 2**20
 
@@ -107,7 +107,7 @@ class WriteJob(Job):
             async with self._reading(self._target.screened, SUM_TIMEOUT_S) as target:
                 return await sum_of_all_rows(target, self._retest.inputs)
         except Rejected as error:
-            if error.code != "timeout":
+            if error.code != ErrorCode.TIMEOUT:
                 raise
             return None
 

@@ -19,7 +19,7 @@ from adapters._database.connection.server_session import ServerSession
 from adapters._database.connection.session import Session
 from adapters._database.settings import Settings
 from adapters._database.verdicts import Verdicts
-from remit import Rejected, Unavailable, timed_request
+from remit import ErrorCode, Rejected, Unavailable, timed_request
 
 _CEILING_S: Final = 86_400.0
 """The engine has its own, lower ceiling for work that keeps making progress."""
@@ -164,7 +164,9 @@ class Database:
                 raise
             may_be_open = isinstance(session, ServerSession) and session.transaction is not None
             outcome = "and Remit could not confirm that it has stopped" if may_be_open else "so it was stopped"
-            raise Rejected("timeout", f"The database did not finish within {timeout_s:g} s, {outcome}.") from None
+            raise Rejected(
+                ErrorCode.TIMEOUT, f"The database did not finish within {timeout_s:g} s, {outcome}."
+            ) from None
         except driver_errors(self.settings) as error:
             if session is not None and session.is_commit_sent:
                 raise

@@ -11,7 +11,7 @@ from sqlalchemy.exc import DBAPIError, SQLAlchemyError
 
 from adapters._database.parts import Part
 from adapters._database.settings import Settings
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 MESSAGE_CHARS_MAX: Final = 800
 
@@ -71,7 +71,7 @@ def translate(error: BaseException, settings: Settings) -> Rejected | Unavailabl
     if isinstance(error, DBAPIError) and error.orig is not None:
         error = error.orig
     if isinstance(error, UnicodeEncodeError):
-        return Rejected("invalid_sql", "The statement is not valid Unicode text.")
+        return Rejected(ErrorCode.INVALID_SQL, "The statement is not valid Unicode text.")
     if not isinstance(error, errors.driver_error):
         return Unavailable(message="All of Remit's connections to the database are in use.")
     code, message, is_transient, is_contention = errors.classify(error)
@@ -91,7 +91,7 @@ def missing_marker_table(error: Rejected, settings: Settings) -> Unavailable | N
     """
     schema, table = settings.location.marker
     names_marker = f"{schema}.{table}" in error.message or f'schema "{settings.marker_schema}"' in error.message
-    if error.code != "invalid_sql" or not names_marker:
+    if error.code != ErrorCode.INVALID_SQL or not names_marker:
         return None
     cause = f"Remit's table {table} is missing. A migration tool or a restore may have dropped it."
     return Unavailable(condition="changed", cause=cause, fix=f"Run `{settings.setup_command}` to create it again.")
@@ -99,4 +99,4 @@ def missing_marker_table(error: Rejected, settings: Settings) -> Unavailable | N
 
 def code_by_prefix(codes: Mapping[str, str], state: str) -> str:
     """Return the code of the first entry with which the state starts."""
-    return next((code for prefix, code in codes.items() if state.startswith(prefix)), "invalid_sql")
+    return next((code for prefix, code in codes.items() if state.startswith(prefix)), ErrorCode.INVALID_SQL)

@@ -15,7 +15,7 @@ from adapters._database.connection.pool import PooledConnection
 from adapters._database.parts import Part
 from adapters._database.settings import Settings
 from adapters._database.verdicts import Verdicts
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 Row = tuple[Any, ...]
 Statement = str | tuple[str, Sequence[Any] | None]
@@ -29,7 +29,7 @@ def with_parameters(statement: Statement) -> tuple[str, Sequence[Any] | None]:
 def require_no_nul(statements: Sequence[Statement]) -> None:
     """Raises Rejected, because libpq would silently drop the rest of the text, such as a WHERE clause."""
     if any("\0" in with_parameters(statement)[0] for statement in statements):
-        raise Rejected("invalid_sql", "The statement contains a NUL character.")
+        raise Rejected(ErrorCode.INVALID_SQL, "The statement contains a NUL character.")
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from adapters._database.following.migration import Migration, adopt_state
 from adapters._database.settings import Settings
 from adapters._database.setup.followed_state import load_state
 from adapters._database.setup.plan import SetupError
-from remit import Call, Followed, Rejected, Unavailable
+from remit import Call, ErrorCode, Followed, Rejected, Unavailable
 
 IDLE_S: Final = 3_600.0
 """A database that no agent has used for this long is looked at only this often, so that its provider can suspend it."""
@@ -108,7 +108,7 @@ class _Follower:
         obstacle = errors.obstacle(error) if isinstance(error, errors.driver_error) else None
         self._is_login_refused = obstacle in (LoginObstacle.PASSWORD, LoginObstacle.NOT_ALLOWED)
         if self._is_login_refused:
-            failure = Rejected("login_refused", failure.message)
+            failure = Rejected(ErrorCode.LOGIN_REFUSED, failure.message)
         self._record_failure(failure)
 
     def _record_failure(self, error: Rejected | Unavailable | SetupError) -> None:
@@ -118,7 +118,7 @@ class _Follower:
             fix = f"Restart Remit. If this remains, run `{self._configured.setup_command}` as at first setup."
             self._report({}, [Obstacle(f"{OTHER_GENERATION}, so it does not follow migrations.", fix)])
         elif not isinstance(error, Unavailable):
-            if error.code != "timeout":
+            if error.code != ErrorCode.TIMEOUT:
                 self._report({}, [Obstacle(f"Remit cannot follow migrations: {error.message}")])
         elif error.condition == "changed":
             self._report({}, [Obstacle(error.cause, error.fix)])

@@ -40,7 +40,7 @@ from adapters._database.settings import quoted
 from adapters._database.statement.clauses import ACTIONS
 from adapters._database.statement.code_writes import CodeWrite, UnknownWrites
 from adapters._database.statement.text import fold
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 # InnoDB checks NO ACTION at once, and does not carry out SET DEFAULT.
 _RULES: Final[dict[str, Referential]] = {"CASCADE": "cascade", "SET NULL": "set null"}
@@ -134,7 +134,7 @@ class MysqlCatalog(Catalog):
         inventory = await self._inventories.of(session, schema)
         keys = await self._foreign_keys(session, inventory, name)
         if table not in inventory.kinds and schema == self._schema and not keys:
-            raise Rejected("invalid_sql", f"The table {table} does not exist.")
+            raise Rejected(ErrorCode.INVALID_SQL, f"The table {table} does not exist.")
         described, indexes, checks = await self._inventories.describe(session, schema, table)
         columns = {row[0]: self._column(session, name, row) for row in described}
         if not session.is_mariadb:

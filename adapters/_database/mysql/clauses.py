@@ -18,7 +18,7 @@ from adapters._database.statement.clauses import (
     first_name,
 )
 from adapters._database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _UPSERT: Final = "INSERT ... ON DUPLICATE KEY UPDATE"
 _NO_VARIABLES: Final = "Use a subquery or LAST_INSERT_ID() instead of a variable."
@@ -48,7 +48,7 @@ class UnqualifiedColumn(Rejected):
     """An UPDATE with a join, of which only the catalog can tell the changed table."""
 
     def __init__(self, text: Fragment, column: Fragment, tables: Sequence[Reference]) -> None:
-        super().__init__("invalid_sql", f"Put the name or alias of its table before {column} in SET.")
+        super().__init__(ErrorCode.INVALID_SQL, f"Put the name or alias of its table before {column} in SET.")
         self.text = text
         self.column = column
         self.tables = tables
@@ -81,7 +81,7 @@ def _tokens(sql: str) -> Fragment:
 
 
 def _unsupported(message: str) -> Rejected:
-    return Rejected("unsupported_statement", message)
+    return Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)
 
 
 def _require_no_session_state(text: Fragment) -> None:

@@ -27,7 +27,7 @@ from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Assignment
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _HARMLESS_WARNINGS: Final = (1287, 1681, 3170, 3719, 3720, 3778)  # deprecations, and the optimizer's memory limit
 _UNION_ROWS_MAX: Final = 200
@@ -78,14 +78,16 @@ class _Queries(Derivation):
             warnings = await conversion_warnings(self.source, query, self.statement.text, tables)
         if warnings:
             raise Rejected(
-                "invalid_value",
+                ErrorCode.INVALID_VALUE,
                 f"The database warns: {warnings[0].rstrip('.')}. The statement could match or store something else "
                 "than it says. Give each value its column's type, and compare text with a quoted string.",
             )
 
     def _require_not_generated(self, column: Column, value: Fragment | None) -> None:
         if column.is_generated and str(value).lower() != "default":
-            raise Rejected("invalid_sql", f"{self.table.label}.{column.name} is generated, so it cannot be assigned.")
+            raise Rejected(
+                ErrorCode.INVALID_SQL, f"{self.table.label}.{column.name} is generated, so it cannot be assigned."
+            )
 
 
 class _Search(_Queries, SearchDerivation):
@@ -97,7 +99,7 @@ class _Search(_Queries, SearchDerivation):
             self.where = f"{self.alias}.remit_row = {position}"
         if self.joined and not source.key(self.table):
             raise Rejected(
-                "unsupported_statement",
+                ErrorCode.UNSUPPORTED_STATEMENT,
                 f"{self.table.label} has no readable key, so its rows cannot be told apart in a join. Use a subquery.",
             )
 
@@ -193,7 +195,7 @@ class _Insert(_Queries, InsertDerivation):
         width = len(self.statement.columns or ()) or await self._width()
         for row in self._rows or ():
             if len(row) != width:
-                raise Rejected("invalid_sql", f"Each row must have {width} values, but one has {len(row)}.")
+                raise Rejected(ErrorCode.INVALID_SQL, f"Each row must have {width} values, but one has {len(row)}.")
         await super().name_columns()
         for position, column in enumerate(self._columns):
             for row in self._rows or [[]]:
@@ -235,23 +237,28 @@ class _Upsert(UpsertDerivation, _Insert):
         keyed = (table.columns[name] for key in table.uniques.values() for name in key)
         if not table.key or table.expression_indexes or any(each.is_hidden or each.is_generated for each in keyed):
             raise Rejected(
-                "unsupported_statement", f"Remit cannot tell which rows of {table.label} conflict. {_SEPARATELY}"
+                ErrorCode.UNSUPPORTED_STATEMENT,
+                f"Remit cannot tell which rows of {table.label} conflict. {_SEPARATELY}",
             )
         await super().check()
 
     async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
         if is_slim and not self.source.evaluates:
-            raise Rejected("unsupported_statement", f"There are too many rows to find their conflicts. {_SEPARATELY}")
+            raise Rejected(
+                ErrorCode.UNSUPPORTED_STATEMENT, f"There are too many rows to find their conflicts. {_SEPARATELY}"
+            )
         try:
             proposed = await self._proposed(is_slim=False)
         except Underivable as reason:
-            raise Rejected("unsupported_statement", f"The rows are unknown, because {reason}. {_SEPARATELY}") from None
+            raise Rejected(
+                ErrorCode.UNSUPPORTED_STATEMENT, f"The rows are unknown, because {reason}. {_SEPARATELY}"
+            ) from None
         conflicting: defaultdict[_Key, list[Row]] = defaultdict(list)
         updated: set[RowId] = set()
         for change, conflicts in zip(proposed, await self._conflicts(proposed), strict=True):
             if len(conflicts) > 1 or not updated.isdisjoint(conflicts):
                 problem = f"A new row conflicts with two rows of {self.table.label}, or two conflict with the same one."
-                raise Rejected("ambiguous_update", f"{problem} {_SEPARATELY}")
+                raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, f"{problem} {_SEPARATELY}")
             updated.update(conflicts)
             for key in conflicts.values():
                 conflicting[key].append(change.row)

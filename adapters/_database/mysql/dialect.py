@@ -18,7 +18,7 @@ from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, column_list
 from adapters._database.statement.clauses import Statement
 from adapters._database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 RANDOM_FUNCTIONS: Final = frozenset(
     {"rand", "random_bytes", "uuid", "uuid_short", "uuid_v4", "uuid_v7", "sys_guid", "sysdate", "encrypt"}
@@ -84,12 +84,14 @@ class MysqlDialect(Dialect):
             return value
         if value == _TOO_LARGE:
             problem = "A row holds a value that Remit cannot read within the server's max_allowed_packet."
-            raise Rejected("invalid_value", f"{problem} The operator can raise that to over twice the row's size.")
+            raise Rejected(
+                ErrorCode.INVALID_VALUE, f"{problem} The operator can raise that to over twice the row's size."
+            )
         try:
             return bytes(value).decode()
         except UnicodeDecodeError:
             message = "A row holds text with no exact form in Unicode, so Remit could neither show nor restore it."
-            raise Rejected("invalid_value", message) from None
+            raise Rejected(ErrorCode.INVALID_VALUE, message) from None
 
     def literal(self, value: Stored, column: Column) -> str:
         return "NULL" if value is None else type_of(column).literal(value)

@@ -9,6 +9,7 @@ from asyncmy.errors import MySQLError
 
 from adapters._database.connection.errors import Errors, Failure, Obstacle, code_by_prefix
 from adapters._database.settings import Settings
+from remit import ErrorCode
 
 LOGIN_DENIED: Final = (1045, 1698, 1820, 1862)  # a wrong or an expired password
 PLUGIN_NOT_LOADED: Final = 1524
@@ -37,18 +38,18 @@ _TRANSIENT_NUMBERS: Final = (
 _TRANSIENT_STATES: Final = ("08", "28", "40")
 _READ_ONLY_SERVER: Final = re.compile(r"The \w+ server is running with the --(super-)?read.only")
 _NUMBER_CODES: Final = {
-    **dict.fromkeys((1969, 3024), "timeout"),
-    **dict.fromkeys((1044, 1095, 1142, 1143, 1227, 1345, 1370), "permission_denied"),
-    **dict.fromkeys((1364, 3819), "constraint_violated"),
-    **dict.fromkeys((1265, 1300, 1366, 1411, 1525, 3854, 3988), "invalid_value"),
-    **dict.fromkeys((1643, 1644), "refused_by_trigger"),
-    1052: "invalid_sql",  # an ambiguous column has the state of a violated constraint
+    **dict.fromkeys((1969, 3024), ErrorCode.TIMEOUT),
+    **dict.fromkeys((1044, 1095, 1142, 1143, 1227, 1345, 1370), ErrorCode.PERMISSION_DENIED),
+    **dict.fromkeys((1364, 3819), ErrorCode.CONSTRAINT_VIOLATED),
+    **dict.fromkeys((1265, 1300, 1366, 1411, 1525, 3854, 3988), ErrorCode.INVALID_VALUE),
+    **dict.fromkeys((1643, 1644), ErrorCode.REFUSED_BY_TRIGGER),
+    1052: ErrorCode.INVALID_SQL,  # an ambiguous column has the state of a violated constraint
 }
 _STATE_CODES: Final = {
-    "25006": "read_only",
-    "23": "constraint_violated",
-    "22": "invalid_value",
-    "45": "refused_by_trigger",
+    "25006": ErrorCode.READ_ONLY,
+    "23": ErrorCode.CONSTRAINT_VIOLATED,
+    "22": ErrorCode.INVALID_VALUE,
+    "45": ErrorCode.REFUSED_BY_TRIGGER,
 }
 _DUPLICATE_VALUE: Final = re.compile(r"(?<=^Duplicate entry) '.*'(?= for key )|, record '.*'(?= would lead )", re.S)
 _SYNTAX_ADVICE: Final = re.compile(r"; check the manual .*? to use")
@@ -65,7 +66,7 @@ class MysqlErrors(Errors):
         state = getattr(error, "sqlstate", None) or ""
         message = _without_hidden_values(reason(error), self.settings) + "."
         if number == _PACKET_TOO_LARGE:
-            return Failure("invalid_value", message, is_transient=False)
+            return Failure(ErrorCode.INVALID_VALUE, message, is_transient=False)
         code = _NUMBER_CODES.get(number) or code_by_prefix(_STATE_CODES, state)
         is_transient = (
             not is_from_server(error)
@@ -73,7 +74,9 @@ class MysqlErrors(Errors):
             or state.startswith(_TRANSIENT_STATES)
             or _READ_ONLY_SERVER.match(message) is not None
         )
-        return Failure(code, message, is_transient and code != "refused_by_trigger", number in _CONTENTION_NUMBERS)
+        return Failure(
+            code, message, is_transient and code != ErrorCode.REFUSED_BY_TRIGGER, number in _CONTENTION_NUMBERS
+        )
 
     def obstacle(self, error: MySQLError) -> Obstacle:
         """Return why the connection failed. The driver gives a refused certificate the number of any other failure."""

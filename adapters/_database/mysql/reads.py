@@ -25,7 +25,7 @@ from adapters._database.reads.diagnostics import Explain, checked_explain, scree
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
 from adapters._database.reads.results import Result, binary_text, bounded_result, listed_result, with_notes
 from adapters._database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _QUERY_STARTS: Final = ("select", "with", "values", "table", "(")
 _LOCK: Final = re.compile(r"for (update|share)\b|lock in share mode")
@@ -58,7 +58,7 @@ class MysqlReader(Reader):
         text = tokenize(normalized(sql), "mysql")
         end = text.find(";")
         if any(token.text != ";" for token in text.tokens[end:]):
-            raise Rejected("invalid_sql", f"The text has several statements. {ONLY_QUERIES}")
+            raise Rejected(ErrorCode.INVALID_SQL, f"The text has several statements. {ONLY_QUERIES}")
         statement = str(text[:end])
         described = _DESCRIBE.fullmatch(statement)
         return f"SHOW COLUMNS FROM {described['table']}" if described else statement
@@ -77,7 +77,7 @@ class MysqlReader(Reader):
         subject = " ".join(token.text for token in text.tokens[1:])
         if not _SHOWABLE.match(subject):
             raise Rejected(
-                "invalid_sql",
+                ErrorCode.INVALID_SQL,
                 "This tool can SHOW TABLES, TABLE STATUS, COLUMNS, INDEX, CREATE TABLE, VARIABLES and STATUS. "
                 "The schema tool lists keys and triggers.",
             )
@@ -99,7 +99,7 @@ class MysqlReader(Reader):
         assert isinstance(session, MysqlSession)
         text = tokenize(sql, "mysql")
         if text.at(0) not in _QUERY_STARTS:
-            raise Rejected("invalid_sql", "The statement is not a query.")
+            raise Rejected(ErrorCode.INVALID_SQL, "The statement is not a query.")
         if explain and explain.runs_statement and session.is_mariadb:
             explain = replace(explain, prefix=explain.prefix.removeprefix("EXPLAIN "))
         if explain is None:  # lets the server stop sorting and sending early
@@ -126,12 +126,12 @@ def _reworded(error: Rejected, *, is_masked: bool) -> Rejected:
     """Name the cause of an error. The server denies access to a table or function even if it does not exist."""
     number = error_number(error)
     if number == _VIEW_NOT_EXPLAINED:
-        return Rejected("invalid_sql", "EXPLAIN cannot be used on a view or a masked column.")
+        return Rejected(ErrorCode.INVALID_SQL, "EXPLAIN cannot be used on a view or a masked column.")
     if number == _OUT_OF_RANGE and is_masked:  # its message prints the view's expressions
         return Rejected(error.code, "A number is out of range.")
     if routine := _DENIED_ROUTINE.fullmatch(error.message):
         problem = f"The function {routine[1]} does not exist, or the operator has not granted it to Remit's reader."
-        return Rejected("invalid_sql", problem)
+        return Rejected(ErrorCode.INVALID_SQL, problem)
     if number == _TABLE_DENIED:
         return Rejected(error.code, f"{error.message} A table that does not exist gets the same error.")
     return error
@@ -139,9 +139,9 @@ def _reworded(error: Rejected, *, is_masked: bool) -> Rejected:
 
 def _refuse_locks_and_output(text: Fragment) -> None:
     if _LOCK.search(keywords_of(text)):
-        raise Rejected("read_only", "A read cannot lock rows.")
+        raise Rejected(ErrorCode.READ_ONLY, "A read cannot lock rows.")
     if _INTO.search(keywords_of(text)):
-        raise Rejected("read_only", "A read cannot use INTO.")
+        raise Rejected(ErrorCode.READ_ONLY, "A read cannot use INTO.")
 
 
 async def _rows(session: MysqlSession, sql: str) -> AsyncGenerator[Row, None]:

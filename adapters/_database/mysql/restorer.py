@@ -18,7 +18,7 @@ from adapters._database.rows.cascades import BLOCKING, Cascade
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import CHANGED_SINCE, Row, RowChange, by_table, known, pick
 from adapters._database.undo.restorer import Restorer
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _UNDO_MODE: Final = f"{SQL_MODE},ALLOW_INVALID_DATES"
 """An application in a lax mode can store dates such as February 30, which an undo must put back."""
@@ -31,7 +31,7 @@ class MysqlRestorer(Restorer):
     async def require_safe(self, cascade: Cascade) -> None:
         for link in cascade.blind:  # no counter would show afterwards whether the cascade reached a row
             message = f"The undo could change rows of {link.child.label}, which Remit's writer may not read."
-            raise Rejected("permission_denied", message)
+            raise Rejected(ErrorCode.PERMISSION_DENIED, message)
         catalog = cast("MysqlCatalog", self.source.catalog)
         engines = (await catalog.inventory(self.source.session)).other_engines
         for table, action in {(change.table, change.action) for change in cascade.changes.values()}:

@@ -29,7 +29,7 @@ from adapters._database.mysql.errors import error_number, is_from_server
 from adapters._database.mysql.names import database_name, literal
 from adapters._database.mysql.scripts import OwnSql, Script, scripts_for
 from adapters._database.settings import Settings, quoted
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 SQL_MODE: Final = (
     "ANSI_QUOTES,STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION"
@@ -231,7 +231,7 @@ class MysqlSession(ServerSession):
                 self._is_reusable = False
             raise
         except UnicodeDecodeError:
-            raise Rejected("invalid_value", "The database returned text that is not valid UTF-8.") from None
+            raise Rejected(ErrorCode.INVALID_VALUE, "The database returned text that is not valid UTF-8.") from None
 
     async def _cursors(self, statements: Sequence[Statement], kind: type[Cursor]) -> AsyncGenerator[Cursor, None]:
         """Yield a cursor at each statement's result. The writer's transaction is aborted unless all are read."""
@@ -241,7 +241,7 @@ class MysqlSession(ServerSession):
         if self._failure:
             raise self._failure
         if self._is_aborted and not (pending and with_parameters(pending[0])[0].startswith("ROLLBACK TO ")):
-            raise Rejected("invalid_sql", "An earlier statement failed, so the transaction is rolled back.")
+            raise Rejected(ErrorCode.INVALID_SQL, "An earlier statement failed, so the transaction is rolled back.")
         self._is_aborted = self._is_writer
         for script in scripts_for(pending if self._is_open else [*self._opening, *pending], self._script_bytes_max):
             first = 0 if self._is_open else len(self._opening)
@@ -308,7 +308,7 @@ class MysqlSession(ServerSession):
         actual = current.rpartition("@")[0]
         if not self._is_writer and actual != self.settings.reader:
             problem = f'Remit logs in as "{self.settings.reader}", but the server treats it as "{actual}".'
-            raise Rejected("login_replaced", f"{problem} The limits of Remit's login would not apply.")
+            raise Rejected(ErrorCode.LOGIN_REPLACED, f"{problem} The limits of Remit's login would not apply.")
         self._script_bytes_max = min(int(packet_bytes_max) // 2, _SCRIPT_BYTES_MAX)
         self._is_reusable = not init_connect  # a reset would lose what it sets, such as the time zone
         for _ in self._opening[2:]:

@@ -9,7 +9,7 @@ from adapters._database.mysql.errors import error_number
 from adapters._database.mysql.text import normalized
 from adapters._database.preview.screening import StatementChecks
 from adapters._database.statement.clauses import Statement, first_name
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _READS_OWN_TABLE: Final = (1093, 1443)
 """The server cannot run such a statement, and tells only the writer. Remit reads the rows and writes them by key."""
@@ -18,7 +18,7 @@ _READS_OWN_TABLE: Final = (1093, 1443)
 class MysqlStatementChecks(StatementChecks):
     """The server checks only a write's syntax before it refuses the reader. The derived queries check the names."""
 
-    reader_errors = ("permission_denied", "read_only")
+    reader_errors = (ErrorCode.PERMISSION_DENIED, ErrorCode.READ_ONLY)
     checks_joined_columns = False
 
     async def parse(self, sql: str) -> Statement:

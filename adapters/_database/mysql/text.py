@@ -12,7 +12,7 @@ from sqlglot import Tokenizer, TokenType
 from sqlglot.dialects.mysql import MySQL
 
 from adapters._database.statement.text import Lexer
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _PIECE: Final = re.compile(
     r"""(?P<kept> '(?>[^'\\]|\\.|'')*+' | `[^`]*` )
@@ -64,12 +64,14 @@ def _normalized_piece(piece: re.Match[str]) -> str:
             return f" '{text}' "
         case "comment":
             if not piece[0].startswith("/*") and "\r" in piece[0].rstrip():
-                raise Rejected("invalid_sql", "A comment contains a carriage return. End its line with a line feed.")
+                raise Rejected(
+                    ErrorCode.INVALID_SQL, "A comment contains a carriage return. End its line with a line feed."
+                )
             return " "
         case "minus":
             return "- "
         case "executable":
             message = f"Remove the comment that starts with {piece[0]}. The server would execute what it contains."
-            raise Rejected("unsupported_statement", message)
+            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)
         case _:
-            raise Rejected("invalid_sql", "A string, quoted name or comment is not closed.")
+            raise Rejected(ErrorCode.INVALID_SQL, "A string, quoted name or comment is not closed.")

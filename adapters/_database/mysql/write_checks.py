@@ -22,7 +22,7 @@ from adapters._database.rows.catalog import Name, Table, Trigger
 from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import Action
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _OTHER_DATABASES: Final = "If other databases on this server have foreign keys to these rows, Remit may not see them."
 
@@ -47,7 +47,7 @@ class MysqlWriteChecks(WriteChecks):
             if unseen := self._unseen(own, trigger):
                 effect.warnings.append(f"{unseen} What that writes outside InnoDB would stay after a rollback.")
         if lack := _lack(table, effect.action, effect.written) or _lack(table, "update", effect.updated):
-            raise Rejected("permission_denied", lack)
+            raise Rejected(ErrorCode.PERMISSION_DENIED, lack)
         self._require_generated_key(effect)
         self._note_generated_key(effect)
         await warn_of_typed_values(self._database, self._source, effect)
@@ -99,7 +99,7 @@ class MysqlWriteChecks(WriteChecks):
         """Each call has its own connection, on which LAST_INSERT_ID() starts as 0."""
         if "last_insert_id" in effect.screened.statement.text.calls and not self._has_generated_key:
             problem = "LAST_INSERT_ID() would be 0, because no earlier statement of this call generates a key."
-            raise Rejected("invalid_value", f"{problem} Find the row with a subquery.")
+            raise Rejected(ErrorCode.INVALID_VALUE, f"{problem} Find the row with a subquery.")
 
     def _note_generated_key(self, effect: Effect) -> None:
         """Record which row LAST_INSERT_ID() names afterwards: the first for which an INSERT generates a key."""

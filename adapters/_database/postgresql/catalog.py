@@ -28,7 +28,7 @@ from adapters._database.rows.catalog import (
 from adapters._database.settings import quoted
 from adapters._database.statement.code_writes import CodeWrite, UnknownWrites, code_writes
 from adapters._database.statement.routine_code import tokens_of
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _KINDS: Final = {"r": "table", "p": "table", "v": "view", "m": "materialized view", "f": "foreign table"}
 _REFERENTIAL: Final[dict[str, Referential]] = {
@@ -286,7 +286,7 @@ class PostgresqlCatalog(Catalog):
     async def _load(self, session: Session, name: Name) -> Table:
         rows = await self.queries.rows(session, _TABLE, *name, *self._roles)
         if not rows:
-            raise Rejected("invalid_sql", f"The table {'.'.join(name)} does not exist.")
+            raise Rejected(ErrorCode.INVALID_SQL, f"The table {'.'.join(name)} does not exist.")
         found = json.loads(rows[0][0])
         for column in found["columns"]:
             column["is_hidden"] |= any(session.settings.hides(*each, column["name"]) for each in (name, found["root"]))

@@ -9,17 +9,18 @@ import psycopg
 
 from adapters._database.connection.errors import Errors, Failure, Obstacle, code_by_prefix
 from adapters._database.settings import Settings
+from remit import ErrorCode
 
 _TRANSIENT_STATES: Final = ("08", "28", "3D", "40", "53", "55P03", "57P", "58", "25P03")
 _CONTENTION_STATES: Final = ("40", "55P03")
 _CODES: Final = {
-    "57014": "timeout",
-    "25P04": "timeout",
-    "42501": "permission_denied",
-    "25006": "read_only",
-    "23": "constraint_violated",
-    "22": "invalid_value",
-    "P0": "refused_by_trigger",
+    "57014": ErrorCode.TIMEOUT,
+    "25P04": ErrorCode.TIMEOUT,
+    "42501": ErrorCode.PERMISSION_DENIED,
+    "25006": ErrorCode.READ_ONLY,
+    "23": ErrorCode.CONSTRAINT_VIOLATED,
+    "22": ErrorCode.INVALID_VALUE,
+    "P0": ErrorCode.REFUSED_BY_TRIGGER,
 }
 _OBSTACLES: Final = {
     Obstacle.PASSWORD: re.compile(

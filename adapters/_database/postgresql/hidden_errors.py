@@ -8,7 +8,7 @@ import psycopg
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.hidden_errors import HiddenErrors, trigger_message, without_quotations
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class PostgresqlHiddenErrors(HiddenErrors):
@@ -22,4 +22,4 @@ class PostgresqlHiddenErrors(HiddenErrors):
         is_constraint = bool(fields.table_name) and fields.source_function != "exec_stmt_raise"
         if "function" in (fields.context or "") and not is_constraint:
             return trigger_message(text, tables)
-        return without_quotations(text) if error.code == "invalid_value" else error.message
+        return without_quotations(text) if error.code == ErrorCode.INVALID_VALUE else error.message

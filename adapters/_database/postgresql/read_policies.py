@@ -11,7 +11,7 @@ import psycopg
 
 from adapters._database.connection.session import Rows, Session
 from adapters._database.statement.text import tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _READ_POLICIES: Final = """
 pg_policy WHERE polrelid = c.oid AND polcmd IN ('r', '*') AND polqual IS NOT NULL
@@ -63,7 +63,7 @@ async def naming_failed_policies(session: Session, sql: str) -> AsyncIterator[No
     except Rejected as error:
         await session.defer(_BACK)
         cause = error.__cause__
-        if isinstance(cause, psycopg.Error) and not cause.diag.statement_position and error.code != "timeout":
+        if isinstance(cause, psycopg.Error) and not cause.diag.statement_position and error.code != ErrorCode.TIMEOUT:
             await _require_working_policies(session, sql, error)
         raise
 

@@ -34,7 +34,7 @@ from adapters._database.reads.results import (
     with_notes,
 )
 from adapters._database.statement.text import tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _RUNNING_OPTION: Final = re.compile(r"analy[sz]e\b(?!\s+(false|off|0)$)")
 _OVERRIDDEN: Final = "SELECT name, concat(reset_val, unit) FROM pg_settings WHERE source = 'session' ORDER BY 1"
@@ -56,7 +56,7 @@ class PostgresqlReader(Reader):
         """Return the settings, and a note on those that Remit sets for its own transactions."""
         wanted = shown_name(sql) or ""
         if "." in wanted and looks_secret(wanted):
-            raise Rejected("left_out", f"The setting {wanted} looks like a secret, so it is not shown.")
+            raise Rejected(ErrorCode.LEFT_OUT, f"The setting {wanted} looks like a secret, so it is not shown.")
         async with self.database.reading() as session:
             shown, overridden = await session.finish([sql, _OVERRIDDEN])
         result = await listed_result(shown, self.settings)
@@ -94,7 +94,7 @@ async def _screened_columns(session: Session, sql: str) -> tuple[str, ...]:
     described, *planned = await session.run_all(["FETCH 0 FROM checked", *planning(sql)])
     refuse_secrets(await secrets_in_plan(session, sql, planned))
     if not described.columns:
-        raise Rejected("invalid_sql", "The query returns no columns.")
+        raise Rejected(ErrorCode.INVALID_SQL, "The query returns no columns.")
     return described.columns
 
 

@@ -23,7 +23,7 @@ from adapters._database.postgresql.login import login_parameters
 from adapters._database.postgresql.lost_clients import lost_client_settings
 from adapters._database.postgresql.pipeline import Pipeline
 from adapters._database.settings import Settings, literal, quoted
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 # The time zone stays the database's own, because defaults and triggers store local times in `timestamp` columns.
 _FORMATS: Final = {
@@ -222,7 +222,7 @@ class PostgresqlSession(ServerSession):
         if self._is_open:
             await self._pipeline.cancel()  # a stream may have been left before its end
             if self._is_idle:  # the server would commit the statements by itself
-                raise Rejected("invalid_sql", "The transaction has already ended.")
+                raise Rejected(ErrorCode.INVALID_SQL, "The transaction has already ended.")
             self._pipeline.send(groups)
         else:
             await self._open(lambda: self._send_opening(groups))
@@ -264,7 +264,7 @@ class PostgresqlSession(ServerSession):
             for _ in self._opening[2:]:
                 await self._pipeline.result()
         except psycopg.errors.DivisionByZero:
-            raise Rejected("login_replaced", replaced_login(self.settings.reader, login)) from None
+            raise Rejected(ErrorCode.LOGIN_REPLACED, replaced_login(self.settings.reader, login)) from None
 
     def _proves_rollback(self, error: BaseException) -> bool:
         if not isinstance(error, psycopg.Error) or error.diag.severity_nonlocalized != "ERROR":

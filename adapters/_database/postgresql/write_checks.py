@@ -21,7 +21,7 @@ from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange
 from adapters._database.statement.clauses import Action
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class PostgresqlWriteChecks(WriteChecks):
@@ -33,15 +33,15 @@ class PostgresqlWriteChecks(WriteChecks):
     async def require_allowed(self, effect: Effect) -> None:
         effect.notes += filter_notes(effect.screened.read_tables)
         if effect.rows and (refusal := missing_policy(self._source, effect.table, effect.action)):
-            raise Rejected("permission_denied", refusal)
+            raise Rejected(ErrorCode.PERMISSION_DENIED, refusal)
         gaps = await self._gaps(effect)
         for gap in gaps:
             if gap.is_certain:
-                raise Rejected("permission_denied", str(gap))
+                raise Rejected(ErrorCode.PERMISSION_DENIED, str(gap))
         if gaps:
             effect.warnings.append(f"The write may fail. {gaps[0]}")
         if effect.rows and (null := await self._null(effect.table, effect.action, effect.written)):
-            raise Rejected("constraint_violated", null)
+            raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, null)
         await self._require_policies(effect)
         await check_deletion_order(self._source, effect, first_failure)
 
@@ -60,7 +60,7 @@ class PostgresqlWriteChecks(WriteChecks):
                     f"The write may fail, unless an earlier statement prevents it. {verdict.refusal}"
                 )
             elif verdict.refusal:
-                raise Rejected("permission_denied", verdict.refusal)
+                raise Rejected(ErrorCode.PERMISSION_DENIED, verdict.refusal)
             elif not verdict.is_tested or (effect.mode is not Mode.LISTED and table.conditions(effect.action)):
                 effect.notes.append(_untested(table, "write"))
 

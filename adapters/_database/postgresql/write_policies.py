@@ -19,10 +19,16 @@ from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Action
 from adapters._database.statement.routine_code import tokens_of
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _REMEDY: Final = "The operator must add or change a policy for the role {role}."
-_POLICY_ERRORS: Final = ("invalid_sql", "invalid_value", "left_out", "permission_denied", "refused_by_trigger")
+_POLICY_ERRORS: Final = (
+    ErrorCode.INVALID_SQL,
+    ErrorCode.INVALID_VALUE,
+    ErrorCode.LEFT_OUT,
+    ErrorCode.PERMISSION_DENIED,
+    ErrorCode.REFUSED_BY_TRIGGER,
+)
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ from adapters._database.rows.display import joined, shortened
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.conditions import condition_positions
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _ANY_MOMENT: Final = datetime(2000, 1, 1, tzinfo=UTC)
 _QUOTED_CHARS_MAX: Final = 40
@@ -108,7 +108,7 @@ async def at_moment(source: RowSource, screened: Screened, moment: datetime) -> 
         statement = await checks.parse(sql)
         await checks.compile(statement.sql)
     except Rejected as error:
-        if error.code not in ("invalid_sql", "invalid_value", "unsupported_statement"):
+        if error.code not in (ErrorCode.INVALID_SQL, ErrorCode.INVALID_VALUE, ErrorCode.UNSUPPORTED_STATEMENT):
             raise
         raise _refusal(reads, moment) from None
     return replace(screened, statement=statement, is_checked=False)
@@ -116,7 +116,7 @@ async def at_moment(source: RowSource, screened: Screened, moment: datetime) -> 
 
 def _refusal(reads: Collection[ClockRead], moment: datetime) -> Rejected:
     return Rejected(
-        "unsupported_statement",
+        ErrorCode.UNSUPPORTED_STATEMENT,
         f"Remit cannot hold {_named(reads)} at the time of the preview, so the write could match other rows. "
         f"Use the fixed time '{moment.isoformat(' ', 'seconds')}' instead.",
     )

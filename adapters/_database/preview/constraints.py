@@ -14,11 +14,11 @@ from adapters._database.rows.catalog import Column, ForeignKey, Table
 from adapters._database.rows.changes import RowChange, by_table, known, pick
 from adapters._database.rows.display import row_name, shown_values
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 def _violation(message: str) -> Rejected:
-    return Rejected("constraint_violated", message)
+    return Rejected(ErrorCode.CONSTRAINT_VIOLATED, message)
 
 
 def require_no_blockers(source: RowSource, cascade: Cascade) -> None:

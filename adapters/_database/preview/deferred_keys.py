@@ -14,7 +14,7 @@ from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.changes import RowChange, Unknown, by_table, known, pick
 from adapters._database.rows.display import shown_values
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _Values = tuple[str, ...]
 _SAME_CALL: Final = "The foreign key is checked after the last statement, so any statement of this call can fix that."
@@ -44,7 +44,7 @@ async def judge_deferred_keys(
             continue
         problem = _problem(source, reference, values)
         if _is_certain(source, reference, values):
-            raise Rejected("constraint_violated", f"{problem} {advice}".strip())
+            raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, f"{problem} {advice}".strip())
         warnings.append(f"{problem} {_UNLESS_FIXED}")
     return warnings
 

@@ -22,7 +22,7 @@ from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.clauses import Assignment, OnConflict
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 Collect = Callable[[RowChange], None]
 _DENIED_CODE_OR_TYPE: Final = re.compile("permission denied for (schema|function|type) ")
@@ -101,7 +101,7 @@ class Derivation(ABC):
                 self.source.session, self._screen(query), ask(self.source.session, f"{query} LIMIT 0")
             )
         except Rejected as error:
-            if error.code != "permission_denied" and "is prohibited" not in error.message:
+            if error.code != ErrorCode.PERMISSION_DENIED and "is prohibited" not in error.message:
                 raise
             raise self._denial(error.message) from None
         return len(result.columns)
@@ -115,7 +115,7 @@ class Derivation(ABC):
         tables = dict.fromkeys(self.screened.mentioned.values())
         if _DENIED_CODE_OR_TYPE.match(message) and all(table.visible for table in tables):
             advice = "The operator must grant that to Remit's reader and writer."
-            return Rejected("permission_denied", f"The statement needs a privilege: {message} {advice}")
+            return Rejected(ErrorCode.PERMISSION_DENIED, f"The statement needs a privilege: {message} {advice}")
         statement = self.statement
         values = (each.value for each in (*statement.assignments, *(statement.conflict or OnConflict()).assignments))
         clauses = (statement.ctes, statement.joined, statement.where, statement.order, statement.source, *values)
@@ -124,8 +124,8 @@ class Derivation(ABC):
         advice = "A write can use only the tables and columns that the query tool can read."
         settings = self.source.session.settings
         if blamed := [(each, "") for each in tables if is_unreadable(settings, each)] + used:
-            return Rejected("left_out", f"{why_unreadable(settings, *blamed[0])} {advice}")
-        return Rejected("left_out", f"{advice} The database said: {message}")
+            return Rejected(ErrorCode.LEFT_OUT, f"{why_unreadable(settings, *blamed[0])} {advice}")
+        return Rejected(ErrorCode.LEFT_OUT, f"{advice} The database said: {message}")
 
     async def read(self, query: str, consume: Callable[[Sequence[Any]], None]) -> None:
         """Run a query that evaluates the statement's expressions, and pass on each result."""
@@ -179,7 +179,7 @@ class Derivation(ABC):
             return None if value is None else self.dialect.fitted(value, column)
         except Misfit as misfit:
             message = f"A value {misfit} for {self.table.label}.{column.name} ({column.type})."
-            raise Rejected("invalid_value", message) from None
+            raise Rejected(ErrorCode.INVALID_VALUE, message) from None
 
 
 class SearchDerivation(Derivation):

@@ -9,7 +9,7 @@ from adapters._database.preview.forecast import Forecast
 from adapters._database.preview.key_ranges import UnlistedRanges
 from adapters._database.preview.sequence import Requested
 from adapters._database.rows.changes import Overlay
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def after_earlier_calls(
@@ -30,7 +30,7 @@ async def after_earlier_calls(
     try:
         found = await predict(overlay)
     except Rejected as error:
-        if earlier is written or error.code != "constraint_violated":
+        if earlier is written or error.code != ErrorCode.CONSTRAINT_VIOLATED:
             raise
         # The conflicting row may be in another range, where an earlier call changes it.
         return await after_earlier_calls(planned, statements, predict, compares_ranges=False)

@@ -13,7 +13,7 @@ from adapters._database.rows.catalog import Check, ExpressionIndex, Table
 from adapters._database.rows.changes import Row, RowChange, pick
 from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def failed_check(source: RowSource, table: Table, changes: Sequence[RowChange], certain: Collection[str]) -> str:
@@ -50,7 +50,7 @@ async def require_unique_expression(
     if any(await both(source.session, planned, stored)):
         where = "" if index.condition == "true" else f" where {index.condition}"
         raise Rejected(
-            "constraint_violated",
+            ErrorCode.CONSTRAINT_VIOLATED,
             f"Two rows of {table.label} would have the same {', '.join(index.keys)}{where}, "
             f"which the unique index {index.name} forbids.",
         )

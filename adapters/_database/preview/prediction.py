@@ -25,10 +25,10 @@ from adapters._database.rows.changes import Overlay, Row, RowChange, Unknown, by
 from adapters._database.rows.dialect import column_list
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.statement.clauses import Action
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 SAMPLE_ROWS: Final = 10
-COUNT_DIFFERS: Final = "row_count_differs"
+COUNT_DIFFERS: Final = ErrorCode.ROW_COUNT_DIFFERS
 _DIGEST_MODULUS: Final = 2**256
 
 
@@ -265,7 +265,7 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
             raise TooManyRows
         if len({change.id for change in direct}) < len(direct):
             message = f"The join matches a row of {derivation.table.label} twice, with different new values."
-            raise Rejected("ambiguous_update", message)
+            raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, message)
         await _require_count(derivation, len(direct), rows, direct)
         cascade = await follow(source, direct)
     except (TooManyRows, Underivable):

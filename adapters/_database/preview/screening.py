@@ -18,7 +18,7 @@ from adapters._database.settings import Settings
 from adapters._database.statement.clauses import Malformed, Statement
 from adapters._database.statement.routine_code import references
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,7 @@ class StatementChecks(Part):
     """The steps of `screen` that differ between databases."""
 
     explain: ClassVar[str] = "EXPLAIN"
-    reader_errors: ClassVar[tuple[str, ...]] = ("permission_denied",)
+    reader_errors: ClassVar[tuple[str, ...]] = (ErrorCode.PERMISSION_DENIED,)
     """The codes that the reader gets for explaining a valid write."""
     checks_joined_columns: ClassVar[bool] = True
     """Whether the reader's rights are checked for the columns that a join compares by name."""
@@ -97,7 +97,7 @@ async def screen(source: RowSource, sql: str, check: Callable[[Screened], Awaita
     await require_safe_functions(source, statement, mentioned)
     if table is None:
         await checks.compile(statement.sql)
-        raise Rejected("invalid_sql", f"The table {statement.table} does not exist.")
+        raise Rejected(ErrorCode.INVALID_SQL, f"The table {statement.table} does not exist.")
     _require_writable(source.session.settings, statement, table)
     screened = Screened(statement, table, mentioned, is_checked=check is not None)
 
@@ -114,7 +114,7 @@ def writable_column(source: RowSource, table: Table, name: str) -> Column:
     """Return the column that a statement assigns. Raises Rejected if there is none."""
     column = source.dialect.column(table, name)
     if column is None:
-        raise Rejected("invalid_sql", f"The table {table.label} has no column {name}.")
+        raise Rejected(ErrorCode.INVALID_SQL, f"The table {table.label} has no column {name}.")
     return column
 
 
@@ -124,20 +124,20 @@ def require_assignable(table: Table, column: Column, value: Fragment | None, *, 
         return
     subject = f"The column {table.label}.{column.name} is left out"
     if value is None or not value.is_literal:
-        raise Rejected("left_out", f"{subject}, so it can be set only to NULL or a constant.")
+        raise Rejected(ErrorCode.LEFT_OUT, f"{subject}, so it can be set only to NULL or a constant.")
     linked = {*table.key, *(name for key in table.referenced_by for name in key.parent_columns)}
     if is_update and column.name in linked:
-        raise Rejected("left_out", f"{subject} and identifies the row, so it cannot be changed.")
+        raise Rejected(ErrorCode.LEFT_OUT, f"{subject} and identifies the row, so it cannot be changed.")
 
 
 def _require_writable(settings: Settings, statement: Statement, table: Table) -> None:
     verb = statement.action.upper()
     if not table.visible:
-        raise Rejected("left_out", why_unreadable(settings, table))
+        raise Rejected(ErrorCode.LEFT_OUT, why_unreadable(settings, table))
     if table.kind != "table":
         raise Rejected("unsupported_table", f"{table.label} is a {table.kind}. Remit writes only to ordinary tables.")
     if statement.action not in table.rights:
-        raise Rejected("permission_denied", f"Remit's writer has no {verb} privilege on {table.label}.")
+        raise Rejected(ErrorCode.PERMISSION_DENIED, f"Remit's writer has no {verb} privilege on {table.label}.")
     if table.replaces_rows and statement.action != "delete":
         message = f"{table.label} has an ON CONFLICT REPLACE constraint, which deletes rows without showing them."
         raise Rejected("unsupported_table", message)
@@ -182,4 +182,4 @@ def _require_no_way_around_grants(checks: StatementChecks, screened: Screened) -
         hidden = {checks.source.dialect.name(name) for name in table.hidden}
         is_conflict_target = statement.conflict is not None and bool(hidden & statement.conflict.target.names)
         if is_conflict_target or checks.may_use_unchecked(statement.text, hidden):
-            raise Rejected("left_out", f"The statement may use a column of {table.label} that is left out.")
+            raise Rejected(ErrorCode.LEFT_OUT, f"The statement may use a column of {table.label} that is left out.")

@@ -12,9 +12,9 @@ from typing import Any, Final
 from adapters._database.connection.client import Database
 from adapters._database.settings import Settings
 from adapters._database.tools import ATTEMPT_S as ATTEMPT_S
-from remit import Call, Preview, Rejected, report_progress
+from remit import Call, ErrorCode, Preview, Rejected, report_progress
 
-TOO_LARGE: Final = "too_large_to_preview"
+TOO_LARGE: Final = ErrorCode.TOO_LARGE_TO_PREVIEW
 COUNTED_ROWS_MAX: Final = 2_000_000
 _EXTRA_S_MAX: Final = 1_600.0
 _QUERY_EXTRA_S_MAX: Final = 600.0
@@ -79,7 +79,7 @@ def explaining_timeout() -> Iterator[None]:
     try:
         yield
     except Rejected as error:
-        if error.code != "timeout":
+        if error.code != ErrorCode.TIMEOUT:
             raise
         raise Rejected(
             TOO_LARGE,

@@ -12,7 +12,7 @@ from adapters._database.preview.undo_triggers import Event, triggers_of_events
 from adapters._database.rows.catalog import Table, Trigger
 from adapters._database.rows.changes import CHANGED_SINCE
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _DIGEST_CHARS: Final = 32
 
@@ -54,7 +54,7 @@ def change_guard(triggers: Mapping[Trigger, Table]) -> TriggerGuard:
     A later preview with other triggers finds no list. Its state differs, so a plan asks again instead of failing.
     """
     fired = sorted((table.root, trigger.name, trigger.code) for trigger, table in triggers.items())
-    return TriggerGuard(f"triggers {_digest(fired)}", "current_value_changed", "Propose the change again.")
+    return TriggerGuard(f"triggers {_digest(fired)}", ErrorCode.CURRENT_VALUE_CHANGED, "Propose the change again.")
 
 
 async def undo_scope(source: RowSource, events: Collection[Event]) -> TriggerScope:

@@ -18,7 +18,7 @@ from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import ACTIONS, Action
 from adapters._database.statement.code_writes import CodeWrite, UnknownWrites
-from remit import ChangeList, Rejected
+from remit import ChangeList, ErrorCode, Rejected
 
 _TRIGGERS_NAMED_MAX: Final = 2
 _NOTIFIES: Final = re.compile(r"\b(?:pg_)?notify\b", re.I)
@@ -137,7 +137,7 @@ class _Search:
         except UnknownWrites as reason:
             self.unknown.add(f"{subject} {reason}.")
         except Rejected as error:
-            if error.code == "timeout":
+            if error.code == ErrorCode.TIMEOUT:
                 raise
             self.unknown.add(f"{subject} uses a table that Remit cannot inspect.")
 

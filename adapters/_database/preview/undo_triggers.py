@@ -16,7 +16,7 @@ from adapters._database.rows.changes import RowChange, by_table
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import ACTIONS, Action
 from adapters._database.statement.text import fold
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 Event = tuple[Table, Action, tuple[str, ...]]
 """A table, what happens to its rows, and the columns that an update assigns."""
@@ -162,7 +162,7 @@ class _Search:
             exact = next((found[each] for each in spellings if each in found), None)
             return await self._source.table(exact) if exact else None
         except Rejected as error:
-            if error.code == "timeout":
+            if error.code == ErrorCode.TIMEOUT:
                 raise
             return None
 

@@ -14,7 +14,7 @@ from typing import Final
 from adapters._database.connection.session import Session
 from adapters._database.parts import Part
 from adapters._database.settings import Settings
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 KEY_ROW: Final = "mask key"
 """The row of the marker table whose summary is the masks' key. The reader cannot read that table."""
@@ -43,7 +43,7 @@ def refuse_pseudonyms(settings: Settings, sql: str) -> None:
     """Raises Rejected if a write has a pseudonym, which it would store or compare as if it were the value."""
     if settings.mask and PSEUDONYM.search(sql.lower()):
         advice = "Find the rows' keys with the query tool and use those. Ask the user for a value that you must store."
-        raise Rejected("left_out", f"A pseudonym is not the real value, so a write cannot use it. {advice}")
+        raise Rejected(ErrorCode.LEFT_OUT, f"A pseudonym is not the real value, so a write cannot use it. {advice}")
 
 
 async def with_pseudonyms(session: Session, sql: str) -> MaskedQuery | None:

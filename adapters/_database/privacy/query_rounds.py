@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from adapters._database.connection.session import Row, Session
-from remit import Unavailable
+from remit import ErrorCode, Unavailable
 
 
 class QueryRounds:
@@ -51,7 +51,7 @@ class QueryRounds:
         self._results.update(zip(queries, (result.rows for result in results), strict=False))
         if error:
             failed = queries[len(results)]
-            is_temporary = isinstance(error, Unavailable) or error.code == "timeout"
+            is_temporary = isinstance(error, Unavailable) or error.code == ErrorCode.TIMEOUT
             if failed in self._required or (is_temporary and failed not in self._unrelated):
                 raise error
             self._results[failed] = None

@@ -12,7 +12,7 @@ from adapters._database.connection.session import Session
 from adapters._database.parts import Part
 from adapters._database.privacy.column_types import Types
 from adapters._database.privacy.secret_names import is_unreviewed_secret
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 RUN_SETUP: Final = "An operator must run `remit wrap` again, which leaves it out unless they add --include."
 
@@ -51,7 +51,7 @@ def refuse_secrets(used: list[str]) -> None:
     """Raises Rejected if a statement uses any unreviewed secret."""
     if used:
         raise Rejected(
-            "left_out",
+            ErrorCode.LEFT_OUT,
             f"The statement may use {min(used)}, which looks like a secret and was not reviewed at setup. "
             f"Name the other columns instead of * or a whole row. {RUN_SETUP}",
         )

@@ -14,7 +14,7 @@ from adapters._database.privacy.screening import require_screened
 from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.statement.clauses import ACTIONS
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _GAP: Final = r"(?>(?:\s|--[^\n]*|/\*.*?\*/)*)"
 _EXPLAIN: Final = re.compile(
@@ -54,7 +54,9 @@ def checked_explain(prefix: str, text: Fragment, *, runs_statement: bool) -> Exp
     verb = text.at(text.find(*ACTIONS, "merge", "select") if text.at(0) == "with" else 0)
     is_write = verb in (*ACTIONS, "merge")
     if runs_statement and is_write:
-        raise Rejected("read_only", f"EXPLAIN ANALYZE would run the {verb.upper()}. Remove ANALYZE to get its plan.")
+        raise Rejected(
+            ErrorCode.READ_ONLY, f"EXPLAIN ANALYZE would run the {verb.upper()}. Remove ANALYZE to get its plan."
+        )
     return Explain(prefix, text.source, runs_statement, is_write)
 
 
@@ -65,7 +67,7 @@ async def screened_write(database: Database, sql: str) -> str:
     checks, which prove that it uses only what the reader can read.
     """
     if database.settings.read_only:
-        raise Rejected("permission_denied", "This database is read-only, so only a query can be explained.")
+        raise Rejected(ErrorCode.PERMISSION_DENIED, "This database is read-only, so only a query can be explained.")
     catalog = await open_catalog(database)
     async with database.reading() as session:
         source = RowSource(session, catalog)
@@ -80,7 +82,7 @@ async def writers_plan(session: Session, explain: Explain, sql: str) -> Rows:
         await require_screened(session, sql)
         return await session.run(explain.of(sql))
     except Rejected as error:
-        if error.code not in ("invalid_value", "refused_by_trigger"):
+        if error.code not in (ErrorCode.INVALID_VALUE, ErrorCode.REFUSED_BY_TRIGGER):
             raise
         message = "Planning failed. The message is withheld, because it may quote a left-out value."
         raise Rejected(error.code, message) from None

@@ -21,7 +21,7 @@ from adapters._database.rows.hidden_errors import without_secret_values, without
 from adapters._database.settings import Settings
 from adapters._database.statement.text import tokenize
 from adapters._database.tools import Query
-from remit import Call, Rejected
+from remit import Call, ErrorCode, Rejected
 
 _QUERY_STARTS: Final = ("select", "values", "table", "(", "with", "show")
 _NO_LEFT_OUT: Final = "Left-out columns cannot be read."
@@ -84,7 +84,7 @@ async def _read(reader: Reader, session: Session, sql: str, explain: Explain | N
     try:
         return with_notes(await reader.query(session, masked.sql, explain, is_masked=True), [note])
     except Rejected as error:
-        if error.code not in ("invalid_sql", "invalid_value"):
+        if error.code not in (ErrorCode.INVALID_SQL, ErrorCode.INVALID_VALUE):
             raise
         raise Rejected(error.code, f"{error.message} {_NO_LEFT_OUT} {note}") from None
 
@@ -95,7 +95,7 @@ def _may_use_left_out(error: Rejected) -> bool:
 
 
 def _is_denial(error: Rejected) -> bool:
-    return error.code == "permission_denied" or "is prohibited" in error.message
+    return error.code == ErrorCode.PERMISSION_DENIED or "is prohibited" in error.message
 
 
 def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: bool) -> str:
@@ -103,6 +103,6 @@ def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: boo
         text = tokenize(sql, settings.kind)
         if text and text.at(0) not in _QUERY_STARTS and not is_diagnostic:
             return ONLY_QUERIES
-    if error.code == "read_only" or "data-modifying" in error.message:
+    if error.code == ErrorCode.READ_ONLY or "data-modifying" in error.message:
         return ONLY_QUERIES
     return ""

@@ -16,7 +16,7 @@ from sqlglot.errors import SqlglotError
 from adapters._database.privacy.secret_names import is_secret_key
 from adapters._database.privacy.settings_tables import SettingsTable
 from adapters._database.privacy.value_flow import EXTRACTIONS, KEY_WORD
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _WITHOUT_TEXT: Final = (exp.Count, exp.Length, exp.Sum, exp.Avg, exp.Predicate, exp.Where, exp.Join, exp.Order)
 _EXTRACTS: Final = re.compile(r"[-#]>|json|\[", re.I)
@@ -45,7 +45,7 @@ def setting_values(sql: str, dialect: str, table: SettingsTable, columns: Sequen
             found.values = set(range(len(columns))) - found.names
     if found.values and not (found.names or found.asked):
         raise Rejected(
-            "left_out",
+            ErrorCode.LEFT_OUT,
             f"Some values in {table.table}.{table.value} may be secrets, which Remit recognizes by {table.name}. "
             f"Select {table.name} too, or choose the rows with {table.name} = '...' or IN (...).",
         )

@@ -10,8 +10,9 @@ from typing import Final, cast
 from adapters._database.rows.catalog import Table, Trigger
 from adapters._database.statement.clauses import Action
 from adapters._database.tools import LISTED_ROWS_MAX as LISTED_ROWS_MAX
+from remit import ErrorCode
 
-CHANGED_SINCE: Final = "changed_since"
+CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
 
 LISTED_CHARS_MAX: Final = 64 * 2**20
 

@@ -14,9 +14,9 @@ from adapters._database.privacy.credentials import Masker
 from adapters._database.privacy.settings_tables import settings_tables_in
 from adapters._database.rows.catalog import Table
 from adapters._database.settings import Settings
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
-_QUOTING_VALUES: Final = ("invalid_value", "refused_by_trigger")
+_QUOTING_VALUES: Final = (ErrorCode.INVALID_VALUE, ErrorCode.REFUSED_BY_TRIGGER)
 
 
 class HiddenErrors(Part):
@@ -72,6 +72,6 @@ def without_setting_values(settings: Settings, sql: str) -> Iterator[None]:
         yield
     except Rejected as error:
         uses_values = any(table.value in sql.lower() for table in settings_tables_in(settings, sql))
-        if error.code != "invalid_value" or not uses_values:
+        if error.code != ErrorCode.INVALID_VALUE or not uses_values:
             raise
         raise Rejected(error.code, without_quotations(error.message)) from None

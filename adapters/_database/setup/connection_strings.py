@@ -12,6 +12,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from adapters._database.setup.plan import SetupError
+from remit import ErrorCode
 
 _Pairs = list[tuple[str, str]]
 
@@ -86,7 +87,7 @@ def as_url(pasted: str) -> str:
 
 
 def _invalid(problem: str = "The connection string is not valid.") -> SetupError:
-    return SetupError("invalid_url", problem, "Write it as postgresql://OWNER@HOST/DATABASE, or with mysql://.")
+    return SetupError(ErrorCode.INVALID_URL, problem, "Write it as postgresql://OWNER@HOST/DATABASE, or with mysql://.")
 
 
 def _unquoted(text: str) -> str:

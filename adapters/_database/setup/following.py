@@ -11,7 +11,7 @@ from adapters._database.settings import Settings
 from adapters._database.setup.followed_state import NEW_SCHEMA, State, load_state
 from adapters._database.setup.logins import has_own_logins
 from adapters._database.setup.plan import Request, SetupError
-from remit import Rejected, Secret, Unavailable
+from remit import ErrorCode, Rejected, Secret, Unavailable
 
 
 def with_following(settings: Settings, request: Request, obstacle: str = "") -> tuple[Settings, list[str]]:
@@ -26,7 +26,9 @@ def with_following(settings: Settings, request: Request, obstacle: str = "") -> 
     elif settings.url and not has_own_logins(settings):
         obstacle = "it does not change the rights of existing logins"
     if obstacle and request.follow_migrations:
-        raise SetupError("usage", f"Remit cannot follow migrations, because {obstacle}.", "Remove --follow-migrations.")
+        raise SetupError(
+            ErrorCode.USAGE, f"Remit cannot follow migrations, because {obstacle}.", "Remove --follow-migrations."
+        )
     if obstacle:
         refusal = False if is_wanted is False else None
         note = f"Remit will not follow migrations, because {obstacle}. Run this command again after one."

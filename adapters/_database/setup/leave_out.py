@@ -14,6 +14,7 @@ from adapters._database.settings import Settings
 from adapters._database.setup.copies import ColumnName, DataFlow
 from adapters._database.setup.plan import Request, SetupError
 from adapters._database.setup.survey import Relation
+from remit import ErrorCode
 
 _JOURNAL_TABLES: Final = frozenset({"store_meta", "commands", "approvals"})
 _Name = tuple[str, ...]
@@ -83,11 +84,11 @@ def _require_effect(settings: Settings, tables: Sequence[Relation], request: Req
     to_show = (name for word in request.include for name in _resolve(word, names, "--include"))
     if blocked := next((name for name in to_show if settings.hides(*name)), None):
         problem = f"{'.'.join(blocked)} is left out by --leave-out, or as part of its table or schema."
-        raise SetupError("usage", problem, "Include that too, or remove --include.")
+        raise SetupError(ErrorCode.USAGE, problem, "Include that too, or remove --include.")
     to_mask = [name for word in request.mask for name in _resolve_mask(word, tables) if ".".join(name) in settings.mask]
     if to_mask and all(settings.hides(*name[:2]) for name in to_mask):
         problem = f"The table of {'.'.join(min(to_mask))} is left out."
-        raise SetupError("usage", problem, "Include it, or remove --mask.")
+        raise SetupError(ErrorCode.USAGE, problem, "Include it, or remove --mask.")
 
 
 def _allowed(settings: Settings, tables: Sequence[Relation], named: set[str]) -> set[str]:
@@ -163,7 +164,7 @@ def _resolve(word: str, names: Sequence[_Name], option: str) -> list[_Name]:
     kinds = "column of a table" if option == "--mask" else "schema, table or column"
     forms = "COLUMN or TABLE.COLUMN" if option == "--mask" else "SCHEMA, TABLE or TABLE.COLUMN"
     fix = f'Did you mean "{close[0]}"?' if close else f"Use {forms}."
-    raise SetupError("usage", f'{option} "{word}" matches no {kinds}.', fix)
+    raise SetupError(ErrorCode.USAGE, f'{option} "{word}" matches no {kinds}.', fix)
 
 
 def _resolve_mask(word: str, tables: Sequence[Relation]) -> list[_Name]:

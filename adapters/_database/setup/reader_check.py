@@ -7,7 +7,7 @@ from typing import Any
 
 from adapters._database.settings import Settings
 from adapters._database.setup.notes import name_list
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 def reader_problem(settings: Settings, rights: Sequence[tuple[Any, ...]]) -> Rejected | None:
@@ -15,9 +15,9 @@ def reader_problem(settings: Settings, rights: Sequence[tuple[Any, ...]]) -> Rej
     reader = f'The reader "{settings.reader}"'
     if any(kind == "server" for kind, *_ in rights):
         problem = f"{reader} has rights over the server, such as those of a superuser, so it can write."
-        return Rejected("reader_can_write", problem)
+        return Rejected(ErrorCode.READER_CAN_WRITE, problem)
     if tables := [f"{schema}.{table}" for kind, schema, table, _ in rights if kind == "write"]:
-        return Rejected("reader_can_write", f"{reader} can write to {name_list(tables)}.")
+        return Rejected(ErrorCode.READER_CAN_WRITE, f"{reader} can write to {name_list(tables)}.")
     hidden = [name[:2] if settings.hides(*name[:2]) else name for _, *name in rights if settings.hides(*name)]
     if hidden:
         names = name_list(dict.fromkeys(map(".".join, hidden)))

@@ -13,9 +13,9 @@ from adapters._database.settings import Settings
 from adapters._database.setup.doctor import Doctor
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.url import parse_target
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
-NOT_A_REPLICA: Final = "not_a_replica"
+NOT_A_REPLICA: Final = ErrorCode.NOT_A_REPLICA
 _UNUSABLE: Final = "replica_unusable"
 _CATCH_UP_S: Final = 15.0
 _RETRY_INTERVAL_S: Final = 1.0
@@ -41,11 +41,11 @@ class ReplicaSetup(Part):
 def with_replica(settings: Settings, pasted: str) -> Settings:
     """Return the settings with the value of --read-url. Raises SetupError."""
     if settings.path:
-        raise SetupError("usage", "A SQLite file has no replicas, so --read-url does not apply.", "Remove it.")
+        raise SetupError(ErrorCode.USAGE, "A SQLite file has no replicas, so --read-url does not apply.", "Remove it.")
     if settings.read_only:
         problem = "A read-only database needs no primary, so --read-url does not apply."
-        raise SetupError("usage", problem, "Give the replica's URL to --database instead.")
-    other_kind = SetupError("invalid_url", f"--read-url is not a {settings.location.product} URL.", _OTHER_URL)
+        raise SetupError(ErrorCode.USAGE, problem, "Give the replica's URL to --database instead.")
+    other_kind = SetupError(ErrorCode.INVALID_URL, f"--read-url is not a {settings.location.product} URL.", _OTHER_URL)
     try:
         target = parse_target(pasted)
     except SetupError:

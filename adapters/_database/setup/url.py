@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from adapters._database.setup.connection_strings import as_url
 from adapters._database.setup.plan import SetupError
+from remit import ErrorCode
 
 EXAMPLE: Final = "Use postgresql://OWNER@HOST/DATABASE, mysql://OWNER@HOST/DATABASE, or the path of a SQLite file."
 SCHEME: Final = re.compile(r"(?P<name>[a-zA-Z][\w-]+)(\+\w+)?:(?P<rest>.*)", re.DOTALL)
@@ -51,5 +52,7 @@ def parse_target(text: str) -> Target:
         fix = f"{EXAMPLE} Or put that database's MCP server behind Remit: `remit wrap NAME -- COMMAND`."
         raise SetupError("unsupported_database", f"{_UNSUPPORTED[scheme]} is not supported.", fix)
     if scheme == "prisma":
-        raise SetupError("invalid_url", "This URL is for Prisma's own protocol.", "Use the direct connection string.")
-    raise SetupError("invalid_url", "--database is neither a database's URL nor an existing file.", EXAMPLE)
+        raise SetupError(
+            ErrorCode.INVALID_URL, "This URL is for Prisma's own protocol.", "Use the direct connection string."
+        )
+    raise SetupError(ErrorCode.INVALID_URL, "--database is neither a database's URL nor an existing file.", EXAMPLE)

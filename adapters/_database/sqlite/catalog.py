@@ -17,7 +17,7 @@ from adapters._database.statement.clauses import ACTIONS
 from adapters._database.statement.code_writes import CodeWrite, UnknownWrites, code_writes
 from adapters._database.statement.routine_code import tokens_of
 from adapters._database.statement.text import Fragment, fold, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _KINDS: Final = {"virtual": "virtual table", "shadow": "part of a virtual table"}
 _AFFINITIES: Final = {"INT": "INTEGER", "CHAR|CLOB|TEXT": "TEXT", "BLOB|^$": "BLOB", "REAL|FLOA|DOUB": "REAL"}
@@ -84,7 +84,7 @@ class SqliteCatalog(Catalog):
     async def _load(self, session: Session, name: Name) -> Table:
         known = await self._relations(session)
         if fold(name[1]) not in known:
-            raise Rejected("invalid_sql", f"The table {name[1]} does not exist.")
+            raise Rejected(ErrorCode.INVALID_SQL, f"The table {name[1]} does not exist.")
         table, kind, is_strict, definition = known[fold(name[1])]
         described = (await session.run(_COLUMNS, [table])).rows
         indexes = (await session.run(_UNIQUES, [table])).rows

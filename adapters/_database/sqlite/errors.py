@@ -6,14 +6,15 @@ import sqlite3
 from typing import Final
 
 from adapters._database.connection.errors import Errors, Failure, code_by_prefix
+from remit import ErrorCode
 
 _CODES: Final = {
-    "SQLITE_INTERRUPT": "timeout",
-    "SQLITE_AUTH": "permission_denied",
-    "SQLITE_READONLY": "read_only",
-    "SQLITE_CONSTRAINT_TRIGGER": "refused_by_trigger",
-    "SQLITE_CONSTRAINT": "constraint_violated",
-    "SQLITE_MISMATCH": "invalid_value",
+    "SQLITE_INTERRUPT": ErrorCode.TIMEOUT,
+    "SQLITE_AUTH": ErrorCode.PERMISSION_DENIED,
+    "SQLITE_READONLY": ErrorCode.READ_ONLY,
+    "SQLITE_CONSTRAINT_TRIGGER": ErrorCode.REFUSED_BY_TRIGGER,
+    "SQLITE_CONSTRAINT": ErrorCode.CONSTRAINT_VIOLATED,
+    "SQLITE_MISMATCH": ErrorCode.INVALID_VALUE,
 }
 _CONTENTION: Final = ("SQLITE_BUSY", "SQLITE_LOCKED")
 _TRANSIENT: Final = tuple(

@@ -6,13 +6,13 @@ from collections.abc import Collection
 
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.hidden_errors import HiddenErrors, trigger_message, without_quotations
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class SqliteHiddenErrors(HiddenErrors):
     """SQLite puts values in quotation marks."""
 
     def cleaned(self, error: Rejected, tables: Collection[Table]) -> str:
-        if error.code == "refused_by_trigger":
+        if error.code == ErrorCode.REFUSED_BY_TRIGGER:
             return trigger_message(error.message, tables)
         return without_quotations(error.message)

@@ -12,7 +12,7 @@ from adapters._database.reads.reader import Reader
 from adapters._database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.statement.text import tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class SqliteReader(Reader):
@@ -24,12 +24,14 @@ class SqliteReader(Reader):
             return None
         options, statement = parts
         if options:
-            raise Rejected("invalid_sql", "SQLite's EXPLAIN has no options and no ANALYZE. Use EXPLAIN QUERY PLAN.")
+            raise Rejected(
+                ErrorCode.INVALID_SQL, "SQLite's EXPLAIN has no options and no ANALYZE. Use EXPLAIN QUERY PLAN."
+            )
         return checked_explain("EXPLAIN QUERY PLAN", tokenize(statement, "sqlite"), runs_statement=False)
 
     async def show(self, sql: str) -> Result:
         """Refuse the statement."""
-        raise Rejected("invalid_sql", "SQLite has no SHOW. The schema tool lists the tables and their columns.")
+        raise Rejected(ErrorCode.INVALID_SQL, "SQLite has no SHOW. The schema tool lists the tables and their columns.")
 
     async def explain_write(self, explain: Explain) -> Result:
         """Plan a write as the reader, which can compile it."""
@@ -50,7 +52,7 @@ async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
     with session.translating(sql):
         cursor = await session.cursor(sql)
         if not cursor.description:
-            raise Rejected("invalid_sql", "The statement returns no columns.")
+            raise Rejected(ErrorCode.INVALID_SQL, "The statement returns no columns.")
         yield tuple(column[0] for column in cursor.description)
         async for row in cursor:
             yield tuple(row)

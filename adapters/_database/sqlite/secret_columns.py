@@ -14,7 +14,7 @@ from adapters._database.sqlite.column_types import SQLITE_TYPES
 from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.statement.text import tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class SqliteSecretColumns(SecretColumns):
@@ -41,7 +41,7 @@ async def _used_secrets(session: SqliteSession, sql: str) -> list[str]:
         _, table, *column = entry.lower().split(".", 2)
         if any(not column or table == name.lower() or column == [each.lower()] for name, each in used):
             raise Rejected(
-                "left_out",
+                ErrorCode.LEFT_OUT,
                 f"{entry.partition('.')[2]} is left out but no longer exists, so it may have another name now. "
                 "An operator must run `remit wrap` again, with --leave-out or --mask for the new name.",
             )

@@ -18,7 +18,7 @@ from adapters._database.connection.session import Row, Rows, Session, Statement,
 from adapters._database.settings import MARKER_TABLE, Settings
 from adapters._database.sqlite.column_types import SQLITE_TABLES, SQLITE_TYPES
 from adapters._database.sqlite.location import SQLITE_SCHEMA
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 _STEPS_PER_CHECK: Final = 20_000
 _BATCH_ROWS: Final = 100
@@ -158,7 +158,7 @@ class SqliteSession(Session):
         entries = [_unquoted(entry).split(".")[1:] for entry in (*self.settings.leave_out, *self._unlisted)]
         for table, *column in filter(None, [*entries, [MARKER_TABLE], *([name] for name in _TABLES_WITH_RAW_VALUES)]):
             if _mentions(text, table) and (is_natural or all(_mentions(text, part) for part in column)):
-                raise Rejected("permission_denied", f"Part of {table} is left out, so join it with ON.")
+                raise Rejected(ErrorCode.PERMISSION_DENIED, f"Part of {table} is left out, so join it with ON.")
 
     def authorize_reader(self, action: int, first: str | None, second: str | None, *_: str | None) -> int:
         """Decide about one step of a statement that SQLite is compiling."""

@@ -9,7 +9,7 @@ from typing import Final
 
 from adapters._database.statement.text import Fragment, tokenize
 from adapters._database.tools import Action as Action
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 ACTIONS: Final[tuple[Action, ...]] = ("insert", "update", "delete")
 EMPTY: Final = Fragment("", ())
@@ -37,7 +37,9 @@ class Malformed(Rejected):
     """One statement whose clauses cannot be found. The database may have a better message."""
 
     def __init__(self, clause: str) -> None:
-        super().__init__("unsupported_statement", f"Remit cannot preview this form of {clause}. Write it more simply.")
+        super().__init__(
+            ErrorCode.UNSUPPORTED_STATEMENT, f"Remit cannot preview this form of {clause}. Write it more simply."
+        )
 
 
 @dataclass(frozen=True)
@@ -133,7 +135,9 @@ def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Frag
         verb = "replace"
     if verb not in ACTIONS:
         instead = advice.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
-        raise Rejected("unsupported_statement", f"{verb.upper()[:40] or 'This statement'} is refused. {instead}")
+        raise Rejected(
+            ErrorCode.UNSUPPORTED_STATEMENT, f"{verb.upper()[:40] or 'This statement'} is refused. {instead}"
+        )
     return text, verb, start
 
 
@@ -153,25 +157,25 @@ def parse(sql: str, kind: str) -> Statement:
 
 def _require_one_statement(text: Fragment) -> None:
     if not text:
-        raise Rejected("invalid_sql", "The statement is empty.")
+        raise Rejected(ErrorCode.INVALID_SQL, "The statement is empty.")
     # The two databases and the tokenizer disagree on whether a carriage return ends a comment.
     if re.search(r"--[^\n]*\r(?!\n|$)", text.source):
-        raise Rejected("invalid_sql", "A comment contains a carriage return. End its line with a line feed.")
+        raise Rejected(ErrorCode.INVALID_SQL, "A comment contains a carriage return. End its line with a line feed.")
     for index, token in enumerate(text.tokens):
         if text.at(index) == ";":
             raise Rejected("several_statements", "Give each statement its own entry in `statements`, with its `rows`.")
         is_cte = text.at(index) == "(" and text.at(index - 1) in ("as", "materialized")
         if is_cte and text.at(index + 1) in (*ACTIONS, "merge"):
             advice = "Make it a statement of its own. A later statement can find its rows with a subquery."
-            raise Rejected("unsupported_statement", f"A WITH query that writes is refused. {advice}")
+            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, f"A WITH query that writes is refused. {advice}")
         if text.at(index) == "for" and text.at(index + 1) in _LOCK_STRENGTHS:
             raise Rejected(
-                "unsupported_statement",
+                ErrorCode.UNSUPPORTED_STATEMENT,
                 "Drop the locking clause, such as FOR UPDATE SKIP LOCKED. A preview cannot lock rows, "
                 "and Remit itself locks the approved rows when it writes them.",
             )
         if token.kind == "name" and re.search('u&"', text.source[max(token.start - 2, 0) : token.start + 3], re.I):
-            raise Rejected("unsupported_statement", 'Write the name without U&"..." escapes.')
+            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, 'Write the name without U&"..." escapes.')
 
 
 def _parse_target(statement: Statement, rest: Fragment) -> tuple[Statement, Fragment]:
@@ -203,7 +207,9 @@ def first_name(text: Fragment) -> str:
 
 def _parse_search(statement: Statement, rest: Fragment) -> Statement:
     if rest.find("order", "limit") < len(rest):
-        raise Rejected("unsupported_statement", "Put ORDER BY and LIMIT in a subquery: WHERE id IN (SELECT ...).")
+        raise Rejected(
+            ErrorCode.UNSUPPORTED_STATEMENT, "Put ORDER BY and LIMIT in a subquery: WHERE id IN (SELECT ...)."
+        )
     where = rest.find("where")
     joined = rest[:where].find("from" if statement.action == "update" else "using")
     is_complete = where != len(rest) - 1 and joined != where - 1

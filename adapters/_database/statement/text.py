@@ -14,7 +14,7 @@ from sqlglot import Tokenizer, TokenType
 from sqlglot.errors import TokenError
 
 from adapters._database.parts import Part
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$)")
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
@@ -165,7 +165,7 @@ def tokenize(sql: str, kind: str) -> Fragment:
     try:
         found = lexer.tokenizer().tokenize(sql)
     except TokenError:
-        raise Rejected("invalid_sql", "A string, quoted name or comment is not closed.") from None
+        raise Rejected(ErrorCode.INVALID_SQL, "A string, quoted name or comment is not closed.") from None
     tokens = []
     depth = 0
     for token in found:
@@ -187,5 +187,5 @@ def tokenize(sql: str, kind: str) -> Fragment:
             tokens.append(Token("symbol", raw, token.start, end, depth))
         depth += max(_NESTING.get(raw, 0), 0)
     if depth:
-        raise Rejected("invalid_sql", "The statement's brackets are not balanced.")
+        raise Rejected(ErrorCode.INVALID_SQL, "The statement's brackets are not balanced.")
     return Fragment(sql, tuple(tokens), kind)

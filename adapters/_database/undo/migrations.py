@@ -13,7 +13,7 @@ from adapters._database.rows.changes import Row, pick
 from adapters._database.rows.source import RowSource
 from adapters._database.undo.column_matching import Matching, is_same_table, match_columns
 from adapters._database.undo.layouts import Layout, read_layout, read_sample
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _STATE_PREFIX: Final = " columns "
 _MAY_BE_RENAMED: Final = "If a missing column was only renamed, give it its old name and ask for the undo again."
@@ -83,7 +83,7 @@ async def migrate(source: RowSource, document: Mapping[str, Any]) -> tuple[dict[
         try:
             table = await source.table(name)
         except Rejected as error:
-            if name in changed or error.code != "invalid_sql":
+            if name in changed or error.code != ErrorCode.INVALID_SQL:
                 raise
             return None
         if "select" not in table.rights:

@@ -19,7 +19,7 @@ from adapters._database.side_effects.observer import Observer
 from adapters._database.undo import saved_rows
 from adapters._database.undo.restoring import restore
 from adapters._database.undo.reversal import plan_reversal
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 class NotUndoable(Exception):
@@ -58,8 +58,10 @@ async def require_undoable(
             await restore(RowSource(session, catalog, sees_hidden=True), reversal.steps)
             remaining = await observer.side_effects([*listed, *reversal.own_changes], unlisted)
     except Rejected as error:
-        if error.code == "timeout":
-            raise Rejected("timeout", "Testing the undo ran out of time, so the change was rolled back.") from None
+        if error.code == ErrorCode.TIMEOUT:
+            raise Rejected(
+                ErrorCode.TIMEOUT, "Testing the undo ran out of time, so the change was rolled back."
+            ) from None
         raise NotUndoable(finding) from None
     if finding := _losses(remaining):
         raise NotUndoable(finding)

@@ -14,7 +14,7 @@ from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource
 from adapters._database.undo.restorer import Restorer
 from adapters._database.undo.saved_rows import automatic_stamps
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def restore(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> None:
@@ -149,7 +149,7 @@ async def _require_restored(source: RowSource, table: Table, changes: Sequence[R
         if not is_restored:
             name = row_name(source.dialect, table, change.row)
             message = f"A trigger or rule kept {name} from being restored, so the undo was rolled back."
-            raise Rejected("outcome_differs", message)
+            raise Rejected(ErrorCode.OUTCOME_DIFFERS, message)
 
 
 def _took_effect(change: RowChange, row: Row) -> bool:

@@ -20,7 +20,7 @@ from adapters._database.side_effects.attribution import Attribution
 from adapters._database.undo.newer_times import NewerTimes
 from adapters._database.undo.restorer import Restorer
 from adapters._database.undo.saved_rows import Saved, automatic_stamps, dependent_digest
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 @dataclass
@@ -81,7 +81,7 @@ def _as_unrestorable() -> Iterator[None]:
     try:
         yield
     except Rejected as error:
-        if error.code != "constraint_violated":
+        if error.code != ErrorCode.CONSTRAINT_VIOLATED:
             raise
         raise Rejected(CHANGED_SINCE, f"The rows cannot be restored any more. {error.message}") from None
 

@@ -14,7 +14,7 @@ from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChang
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.side_effects.model import TableEffect, decode
 from adapters._database.undo.migrations import Migration, migrate, record_layouts
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[
             cascade = await follow(replace(source, budget=Budget()), inserted, follows_hidden=True)
         except TooManyRows:
             raise Rejected(
-                "outcome_differs", "Triggers added too many rows for an undo, so nothing was written."
+                ErrorCode.OUTCOME_DIFFERS, "Triggers added too many rows for an undo, so nothing was written."
             ) from None
         document["dependents"] = [dependent_digest(change, {}) for change in cascade.changes.values() if change.cause]
         layouts += await record_layouts(
@@ -163,4 +163,4 @@ def _require_usable(table: Table, key: tuple[str, ...]) -> None:
     if table.key != key:
         raise Rejected(CHANGED_SINCE, f"The key of {table.label} was changed after this command.")
     if "select" not in table.rights:
-        raise Rejected("permission_denied", f"Remit's writer can no longer read {table.label}.")
+        raise Rejected(ErrorCode.PERMISSION_DENIED, f"Remit's writer can no longer read {table.label}.")

@@ -42,7 +42,7 @@ from adapters._database.write.verification import (
     NOT_APPROVED,
     other_outcome,
 )
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 Steps = list[list[RowChange]]
 _T = TypeVar("_T")
@@ -122,7 +122,7 @@ def _as_changed() -> Iterator[None]:
             CHANGED, "The rows are too many or too large to keep for the undo. Nothing was written."
         ) from None
     except Rejected as error:
-        if error.code not in (COUNT_DIFFERS, "ambiguous_update"):
+        if error.code not in (COUNT_DIFFERS, ErrorCode.AMBIGUOUS_UPDATE):
             raise
         raise Rejected(CHANGED, f"{NOT_APPROVED} {error.message}") from None
 

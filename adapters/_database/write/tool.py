@@ -39,7 +39,7 @@ from adapters._database.write import commit, new_keys, repeats
 from adapters._database.write.verification import (
     CHANGED,
 )
-from remit import Call, Preview, Rejected, Result
+from remit import Call, ErrorCode, Preview, Rejected, Result
 
 _OUTPUT_ROWS_MAX: Final = 20
 _OUTPUT_CHARS_MAX: Final = 200
@@ -132,7 +132,7 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
             f"The approver was told that this can be undone, but {error.finding}. The change was rolled back. "
             "Propose the same call again, and the approver will be asked with this warning."
         )
-        raise Rejected("not_undoable", message) from None
+        raise Rejected(ErrorCode.NOT_UNDOABLE, message) from None
     raise Rejected(markers.ALREADY_UNDONE, markers.UNDONE_MESSAGE)
 
 
@@ -147,7 +147,7 @@ async def _forecast_for_write(call: Call[SqlWrite, Database]) -> Forecast:
 def _require_approved(call: Call[SqlWrite, Database], found: Forecast | Rejected, lost: Record | None) -> Forecast:
     """Return the forecast if it is the approved one. The marker of a lost command must have been shown too."""
     if isinstance(found, Rejected):
-        raise found if found.code == "timeout" else Rejected(CHANGED, found.message)
+        raise found if found.code == ErrorCode.TIMEOUT else Rejected(CHANGED, found.message)
     suffix = lost.state_suffix if lost else ""
     baseline = _baseline(call, found)
     rewound = found.rewound(baseline)

@@ -24,9 +24,9 @@ from adapters._database.rows.changes import (
 )
 from adapters._database.rows.display import row_name
 from adapters._database.rows.source import RowSource, StoredRows
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
-CHANGED: Final = "current_value_changed"
+CHANGED: Final = ErrorCode.CURRENT_VALUE_CHANGED
 _ABSENT: Final = Unknown("absent")
 NOT_APPROVED: Final = "The rows are no longer the approved ones. Nothing was written."
 
@@ -160,4 +160,4 @@ def other_outcome(triggers: Mapping[Trigger, Table], what: str) -> Rejected:
     """Return the refusal of a write in which the database did `what`."""
     names = ", ".join(sorted({f"{trigger.kind} {trigger.name}" for trigger in triggers}))
     cause = f" The cause may be one of these: {names}." if names else ""
-    return Rejected("outcome_differs", f"The database {what}, so the transaction was rolled back.{cause}")
+    return Rejected(ErrorCode.OUTCOME_DIFFERS, f"The database {what}, so the transaction was rolled back.{cause}")

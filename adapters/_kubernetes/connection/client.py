@@ -16,6 +16,7 @@ from adapters._kubernetes.objects.passwords import mask_error
 from adapters._kubernetes.settings import Settings, authority_pem
 from remit import (
     Bounds,
+    ErrorCode,
     HttpSystem,
     NetworkSettings,
     NoReply,
@@ -114,8 +115,8 @@ class KubeClient:
         reply = await system.read(method, target, body, headers | authorization)
         if isinstance(reply, Reply):
             return reply
-        if reply.code == "answer_too_large":
-            raise Rejected("too_large", f"The response exceeds {RESPONSE_BYTES_MAX >> 20} MiB. Ask for less.")
+        if reply.code == ErrorCode.ANSWER_TOO_LARGE:
+            raise Rejected(ErrorCode.TOO_LARGE, f"The response exceeds {RESPONSE_BYTES_MAX >> 20} MiB. Ask for less.")
         raise self._unreachable(reply.code)
 
     async def _write(self, method: str, target: str, body: bytes, headers: dict[str, str]) -> Response:
@@ -126,7 +127,7 @@ class KubeClient:
             raise self._unreachable(connection.code)
         try:
             if connection.closed_by_peer:
-                raise self._unreachable("connection_lost")
+                raise self._unreachable(ErrorCode.CONNECTION_LOST)
             connection.abortive()  # so that the kernel does not deliver an abandoned request later
             reply = await system.exchange(planned, connection, lambda: None, WRITE_S, math.inf)
             if isinstance(reply, NoReply):
@@ -150,11 +151,11 @@ class KubeClient:
 
     def _unreachable(self, code: str) -> Unavailable:
         cause = f"Cannot reach {self.settings.server}: {_FAILURES.get(code, code)}."
-        if code == "certificate_invalid":
+        if code == ErrorCode.CERTIFICATE_INVALID:
             return Unavailable(condition="changed", cause=cause, fix=WRAP_AGAIN)
-        if code == "proxy_login_refused":
+        if code == ErrorCode.PROXY_LOGIN_REFUSED:
             return login_failure(cause, WRAP_AGAIN)
-        if code == "no_answer_in_time":
+        if code == ErrorCode.NO_ANSWER_IN_TIME:
             return Unavailable(cause=cause)
         return Unavailable(condition="unreachable", cause=cause, fix=_CHECK_NETWORK)
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from adapters._kubernetes.connection.client import KubeClient
 from adapters._kubernetes.settings import ALL_NAMESPACES
-from remit import Rejected, UnreadableResponse, parse_object
+from remit import ErrorCode, Rejected, UnreadableResponse, parse_object
 
 SAMPLE_KINDS: Final = {
     "Deployments": {"group": "apps", "resource": "deployments"},
@@ -76,7 +76,7 @@ async def _is_allowed(client: KubeClient, attributes: dict[str, str]) -> bool:
     status, review = await _review(client, "authorization.k8s.io", "SelfSubjectAccessReview", spec)
     server = client.settings.server
     if status == 403:
-        raise Rejected("forbidden", f"{server} does not treat the context's user as signed in.")
+        raise Rejected(ErrorCode.FORBIDDEN, f"{server} does not treat the context's user as signed in.")
     if review.get("kind") != "SelfSubjectAccessReview":
         raise Rejected("not_kubernetes", f"{server} did not respond like a Kubernetes API server (HTTP {status}).")
     return bool(review["status"].get("allowed"))

@@ -10,10 +10,16 @@ from urllib.parse import unquote
 
 from adapters._kubernetes.connection.client import Response
 from adapters._kubernetes.objects.fields import Object, dig
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
-_CODES: Final = {403: "forbidden", 404: "not_found", 409: "conflict", 410: "expired", 413: "too_large"}
-CHANGED_SINCE: Final = "changed_since"
+_CODES: Final = {
+    403: ErrorCode.FORBIDDEN,
+    404: "not_found",
+    409: ErrorCode.CONFLICT,
+    410: ErrorCode.EXPIRED,
+    413: ErrorCode.TOO_LARGE,
+}
+CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
 NO_ROUTE: Final = "The response was HTTP 404, but not from the Kubernetes API. A gateway may be unable to reach it."
 _TRANSIENT: Final = re.compile(r"failed calling webhook|etcdserver|rpc error|deadline exceeded|connection refused")
 _ECHOED_VALUE: Final = re.compile(r'Invalid value: ("(?:[^"\\]|\\.){200,}"|[\w.&]*\{.{200,}\})(?=: )', re.DOTALL)
@@ -39,7 +45,7 @@ def refusal(response: Response, *, hide_values: bool = False) -> Rejected | Unav
     message = _describe_without_values(status) if hide_values else _ECHOED_VALUE.sub("Invalid value", message)
     if is_transient or response.status in (408, 429) or response.status > 500:
         return Unavailable(retry_after_s=response.retry_after_s, message=message)
-    return Rejected(_CODES.get(response.status, "invalid"), message)
+    return Rejected(_CODES.get(response.status, ErrorCode.INVALID), message)
 
 
 def document_of(response: Response) -> Object:

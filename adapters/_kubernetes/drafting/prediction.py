@@ -13,7 +13,7 @@ from typing import Any
 from adapters._kubernetes.connection.requests import Request, Verb
 from adapters._kubernetes.objects.fields import ITEM_KEYS, Object, dig, matches
 from adapters._kubernetes.objects.managed_fields import find_member
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 def predict(current: Object, request: Request) -> Object:
@@ -31,9 +31,11 @@ def predict(current: Object, request: Request) -> Object:
         else:
             result = _merge(result, request.body, _field_tree(entries), request.verb)
         if not all(result["metadata"].get(key) == current["metadata"].get(key) for key in ("name", "namespace")):
-            raise Rejected("invalid", "A patch cannot change an object's name or namespace.")
+            raise Rejected(ErrorCode.INVALID, "A patch cannot change an object's name or namespace.")
     except (LookupError, TypeError, ValueError, AttributeError):
-        raise Rejected("invalid", "The change does not fit the object as the plan's earlier calls leave it.") from None
+        raise Rejected(
+            ErrorCode.INVALID, "The change does not fit the object as the plan's earlier calls leave it."
+        ) from None
     return result
 
 

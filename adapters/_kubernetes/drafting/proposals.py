@@ -25,7 +25,7 @@ from adapters._kubernetes.objects.masked_lines import with_stored_secrets
 from adapters._kubernetes.objects.passwords import check_masked_write
 from adapters._kubernetes.objects.secrets import check_write
 from adapters._kubernetes.workloads.revisions import revision_to_restore
-from remit import CREDENTIAL_MASK, Rejected
+from remit import CREDENTIAL_MASK, ErrorCode, Rejected
 
 DELETION_WAIT_S: Final = 60.0
 _NAME_PREFIX_CHARS_MAX: Final = 55
@@ -116,11 +116,13 @@ async def draft_delete(call: KubeCall) -> Draft:
     if before is None:
         raise not_found(address)
     if call.args.force and address.kind.label != "Pod":
-        raise Rejected("invalid", f"Only a pod has a grace period that force can skip. Delete {address} without it.")
+        raise Rejected(
+            ErrorCode.INVALID, f"Only a pod has a grace period that force can skip. Delete {address} without it."
+        )
     if dig(before, "metadata", "deletionTimestamp") and not (call.args.force and _is_in_grace_period(before)):
         raise _terminating(address, before)
     if call.args.keep_dependents and address.kind.label in (NAMESPACE, DEFINITION):
-        raise Rejected("invalid", f"The cluster always deletes the objects of a {address.kind.label} with it.")
+        raise Rejected(ErrorCode.INVALID, f"The cluster always deletes the objects of a {address.kind.label} with it.")
     request = Request(Verb.DELETE, keeps_dependents=call.args.keep_dependents, is_forced=call.args.force)
     draft = Draft(address=address, request=request, before=before, after=None)
     startup = startup_of(call, draft)
@@ -197,7 +199,7 @@ async def _draft_update(
             try:
                 draft = await _draft_change(call, address, request, live, before, earlier)
             except Rejected as refusal:
-                if refusal.code != "invalid":
+                if refusal.code != ErrorCode.INVALID:
                     raise
                 refusals.append(refusal)
             else:

@@ -10,7 +10,7 @@ import base64
 from typing import Any, Final
 
 from adapters._kubernetes.objects.fields import Object, dig
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 HIDDEN: Final = "(hidden)"
 NEW_VALUE: Final = "(hidden, set by this call)"
@@ -62,7 +62,7 @@ def check_write(sent: Any, live: Object | None, *, null_removes: bool) -> None:
     sections = (written.get("data"), written.get("stringData"), dig(written, "metadata", "annotations"))
     for key, value in (item for section in sections if isinstance(section, dict) for item in section.items()):
         if not (isinstance(value, str) or (value is None and null_removes)):
-            raise Rejected("invalid", f'The value of "{key}" in the Secret must be text. Put it in quotes.')
+            raise Rejected(ErrorCode.INVALID, f'The value of "{key}" in the Secret must be text. Put it in quotes.')
     masks = {HIDDEN, NEW_VALUE}
     masks |= {base64.b64encode(mask.encode()).decode() for mask in masks}
     for key, text in (item for section in sections for item in _texts(section).items()):
@@ -70,7 +70,9 @@ def check_write(sent: Any, live: Object | None, *, null_removes: bool) -> None:
             message = f'"{key}" is set to the placeholder for a hidden value. Patch only the keys that change.'
             raise Rejected("secret_value", message)
     if dig(live, "immutable") and _sent_values(sent):
-        raise Rejected("invalid", "The Secret is immutable. Delete it and create it again to change its values.")
+        raise Rejected(
+            ErrorCode.INVALID, "The Secret is immutable. Delete it and create it again to change its values."
+        )
 
 
 def _may_hold_values(annotation: str) -> bool:

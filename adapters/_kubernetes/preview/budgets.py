@@ -16,7 +16,7 @@ from adapters._kubernetes.objects.label_selectors import selects
 from adapters._kubernetes.preview.traffic import pod_labels, runs
 from adapters._kubernetes.workloads.pod_obstacles import is_active, is_ready
 from adapters._kubernetes.workloads.rollouts import is_observed, label_selector
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 BREAKS_BUDGET: Final = "breaks_budget"
 """The key in the state of a pod's deletion whose approver was warned."""
@@ -67,7 +67,7 @@ async def within_budgets(call: KubeCall, draft: Draft) -> Draft:
         return draft
     disruption = await disruption_of(call, draft)
     if disruption.breaches:
-        raise Rejected("current_value_changed", f"{draft.address} was not deleted. {disruption.warning}")
+        raise Rejected(ErrorCode.CURRENT_VALUE_CHANGED, f"{draft.address} was not deleted. {disruption.warning}")
     if await _can_evict(call.client, draft, disruption.budgets):
         return replace(draft, request=replace(draft.request, evicts=True))
     return draft
@@ -92,7 +92,7 @@ async def _list(api: Api, path: str, selector: str = "") -> list[Object] | None:
     try:
         return list(dig(await api.read_list(path, {"labelSelector": selector}), "items") or ())
     except Rejected as refused:
-        if refused.code != "forbidden":
+        if refused.code != ErrorCode.FORBIDDEN:
             raise
         return None
 

@@ -13,7 +13,7 @@ from adapters._kubernetes.objects.kinds import Address
 from adapters._kubernetes.objects.name_lists import list_first
 from adapters._kubernetes.preview.dependents import Dependents
 from adapters._kubernetes.preview.users import Users
-from remit import Preview, Rejected, Unavailable
+from remit import ErrorCode, Preview, Rejected, Unavailable
 
 NAMED_MAX: Final = 5
 REMEMBERED_DEPENDENTS_MAX: Final = 2_000
@@ -74,7 +74,9 @@ def _require_lists(call: KubeCall, target: Address, unlisted: Set[str], failed: 
     if admitted:  # the page has warned, and a limited role cannot list a custom kind that was defined since either
         missing = {label for label in missing if "." not in label}
     if missing:
-        raise Rejected("current_value_changed", f"Remit can no longer list every {_names(missing)}, {consequence}.")
+        raise Rejected(
+            ErrorCode.CURRENT_VALUE_CHANGED, f"Remit can no longer list every {_names(missing)}, {consequence}."
+        )
 
 
 def _difference(call: KubeCall, target: Address, lost: Set[str], new_users: Set[str]) -> str:

@@ -17,7 +17,7 @@ from adapters._kubernetes.drafting.drafts import KubeCall
 from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.kinds import Kind
 from adapters._kubernetes.objects.passwords import mask_text
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 LOG_BYTES_MAX: Final = 48_000
 SEARCHED_LINES: Final = (50_000, 10_000, 2_000)
@@ -86,7 +86,7 @@ async def _fetch_most(call: KubeCall) -> tuple[Response, int]:
         try:
             return await _fetch(call, count), count
         except Rejected as error:
-            if error.code != "too_large":
+            if error.code != ErrorCode.TOO_LARGE:
                 raise
     return await _fetch(call, smallest), smallest
 

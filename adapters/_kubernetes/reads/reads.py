@@ -22,7 +22,7 @@ from adapters._kubernetes.reads.events import newest_events
 from adapters._kubernetes.settings import ALL_NAMESPACES
 from adapters._kubernetes.workloads.revisions import revision_history
 from adapters._kubernetes.workloads.rollouts import explained_rollout
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 RESULT_BYTES_MAX: Final = 48_000
 TEXT_CHARS_KEPT: Final = 1_000
@@ -47,7 +47,7 @@ async def get(call: KubeCall) -> Object:
     if not args.name:
         return await _list(call, kind)
     if args.selector or args.field_selector:
-        raise Rejected("invalid", "Give a name or a selector, not both.")
+        raise Rejected(ErrorCode.INVALID, "Give a name or a selector, not both.")
     address = call.client.address(kind, args.namespace, args.name)
     stored = await call.client.read(address.path)
     if stored is None:
@@ -101,7 +101,7 @@ async def _list(call: KubeCall, kind: Kind) -> Object:
 async def _list_events(call: KubeCall, kind: Kind, namespace: str, selectors: dict[str, str]) -> Object:
     args: GetArguments = call.args
     if not re.fullmatch(r"[0-9]{0,9}", args.page):
-        raise Rejected("invalid", "page must be the next_page of the previous list of events.")
+        raise Rejected(ErrorCode.INVALID, "page must be the next_page of the previous list of events.")
     start = int(args.page or 0)
     table, has_all = await newest_events(call.client, kind.path(namespace), selectors, _TABLE)
     rows = _rows(table, with_namespace=not namespace)

@@ -35,7 +35,7 @@ from adapters._kubernetes.preview.users import Users, find_users
 from adapters._kubernetes.workloads.replacements import vacancy_of
 from adapters._kubernetes.write import sharing
 from adapters._kubernetes.write.outcomes import has_landed, result_of
-from remit import Incomplete, Preview, Rejected, Result, Unavailable
+from remit import ErrorCode, Incomplete, Preview, Rejected, Result, Unavailable
 
 POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
@@ -58,7 +58,7 @@ class Operation:
     """The functions of a write or an undo. `draft` may raise Stale, and `changed` is the code for a mismatch."""
 
     draft: Callable[[KubeCall], Awaitable[Draft]]
-    changed: str = "current_value_changed"
+    changed: str = ErrorCode.CURRENT_VALUE_CHANGED
 
     def functions(self) -> dict[str, Any]:
         """Return the options of `Write` or `Undo`. By default, the API server ends a request after 60 seconds."""
@@ -81,7 +81,7 @@ class Operation:
     async def _preview_draft(self, call: KubeCall, draft: Draft) -> Preview:
         deletes = draft.after is None and draft.before is not None
         if deletes and not await call.client.may("delete", draft.address):
-            raise Rejected("forbidden", f"Remit's account may not delete {draft.address}.")
+            raise Rejected(ErrorCode.FORBIDDEN, f"Remit's account may not delete {draft.address}.")
         dependents = await find_dependents(call, draft) if deletes else Dependents()
         draft, dependents = await with_scope(call, draft, dependents)
         draft = replace(draft, staying=tuple(await staying_fields(call.client, draft)))

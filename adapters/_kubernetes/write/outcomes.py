@@ -15,7 +15,7 @@ from adapters._kubernetes.objects.managed_fields import value_at
 from adapters._kubernetes.objects.secrets import holds_values
 from adapters._kubernetes.ownership.handover import saved_handover
 from adapters._kubernetes.workloads.rollouts import rollout_state
-from remit import ChangeAction, Conflict, Result
+from remit import ChangeAction, Conflict, ErrorCode, Result
 
 DIFFERING_FIELDS_MAX: Final = 10
 
@@ -42,7 +42,7 @@ def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
             return False
     elif saved.get("is_final_removal"):
         return True
-    raise Conflict("current_value_changed", f"{address} is neither as it was before the write nor as approved.")
+    raise Conflict(ErrorCode.CURRENT_VALUE_CHANGED, f"{address} is neither as it was before the write nor as approved.")
 
 
 def result_of(call: KubeCall, address: Address, live: Object | None) -> Result:

@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import takewhile
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.check_fields import PreviewData
 from execution.core.command import Attempt, Command, SagaState, parse_receipt
@@ -19,9 +20,9 @@ from execution.core.events import canonical
 from execution.core.outcomes import Absent, Landed, Receipt
 from execution.core.states import AttemptSettlement, CommandKind, EffectClass, Phase
 
-BATCH: Final = "batch"
+BATCH: Final = ErrorCode.BATCH
 """The code of an attempt whose response was a report of progress."""
-STOPPED_EARLY: Final = "stopped_early"
+STOPPED_EARLY: Final = ErrorCode.STOPPED_EARLY
 """The error code of a command that ended after some of its batches. Its step's code is the cause."""
 BATCHES_IN_PLAN: Final = "batches_in_plan"
 BATCHES_IN_PLAN_MESSAGE: Final = (
@@ -135,7 +136,7 @@ def has_left_some_for_later(undo: SagaState) -> bool:
     return any(full_receipt(undo, parse_receipt(each)).data.get(_LEFT_FOR_LATER) for each in steps)
 
 
-SKIPPED_SOME: Final = "skipped_some"
+SKIPPED_SOME: Final = ErrorCode.SKIPPED_SOME
 """The error code of a command that ran to its end but left rows out. Unlike the result, it is never erased."""
 SHORTFALL: Final = "remit_shortfall"
 """The key in the result's data that has the fields of `Shortfall`."""

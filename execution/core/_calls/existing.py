@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.tools import SETS_STATE
 from execution.core._calls.undo import UNDOES
 from execution.core.command import Attempt, Command, SagaState, parse_params
 from execution.core.states import AttemptSettlement, CommandKind, State
 
-_REFUSED_BEFORE_WRITING: Final = ("already_exists", "conflict", "http_409", "rate_limited", "not_authenticated")
+_REFUSED_BEFORE_WRITING: Final = (
+    ErrorCode.ALREADY_EXISTS,
+    ErrorCode.CONFLICT,
+    ErrorCode.HTTP_409,
+    ErrorCode.RATE_LIMITED,
+    ErrorCode.NOT_AUTHENTICATED,
+)
 """After any other error, the system may have made the object that the lookup then finds."""
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import Command, SagaState
 from execution.core.states import State
 
-LOST: Final = "effect_vanished"
+LOST: Final = ErrorCode.EFFECT_VANISHED
 
 
 def is_lost_step(row: Command) -> bool:

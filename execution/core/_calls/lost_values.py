@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.read_back import LOST_VALUES
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 
-VALUES_LOST: Final = "values_lost"
+VALUES_LOST: Final = ErrorCode.VALUES_LOST
 """The error code of such a command. Unlike the result, it is never erased, and queries can find it."""
 
 

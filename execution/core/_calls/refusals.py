@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.tools import wrapped_tool_name
 
@@ -21,7 +22,7 @@ NOT_UTF8: Final = "text_not_utf8"
 MASK_WRITTEN_BACK: Final = "mask_replaces_secret"
 CUT_TEXT: Final = "cut_text"
 TWO_SPELLINGS: Final = "two_names_for_one_object"
-CONTEXT_SWITCHED: Final = "context_switched"
+CONTEXT_SWITCHED: Final = ErrorCode.CONTEXT_SWITCHED
 
 REFUSALS: Final = {
     CONTEXT_SWITCHED: (

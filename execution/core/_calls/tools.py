@@ -1,4 +1,4 @@
-"""How the journal represents the tools of a wrapped server.
+"""How the journal represents the tools of a wrapped server, and the names of Remit's own reads.
 
 Each write tool is an intent named `propose_SERVER.TOOL`, with the definition `SERVER.TOOL`. Tokens name the server.
 """
@@ -21,6 +21,11 @@ SETS_STATE: Final = "sets_state"
 TABLE_LOOKUP: Final = "find-tables"
 PLAN_DRY_RUN: Final = "preview-plan"
 """The read that previews a plan's calls on one connector. No tool of a connector has a hyphen."""
+BASE_PREFIX: Final = "read-"
+"""A read's result whose `base_version` member has this prefix can be named as the base of a proposal."""
+GET_POST: Final = "get_post"
+LIST: Final = "list"
+"""The reads of a site. The gateway needs their names without loading the code that runs them."""
 
 
 def required_token_action(intent: str) -> str:

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import Command, parse_params
 
 UNDOES: Final = "undoes"
 HIDES_POST: Final = "hides_post"
 """An argument of an undo that makes a public post hidden again, which needs the right to unpublish."""
-CHANGED_SINCE: Final = "changed_since"
-NOT_UNDOABLE: Final = "not_undoable"
-NOTHING_TO_UNDO: Final = "nothing_to_undo"
-NOT_YET: Final = "not_undoable_yet"
-ALREADY_UNDONE: Final = "already_undone"
-UNDER_WAY: Final = "undo_under_way"
-KEY_UNAVAILABLE: Final = "encryption_key_unavailable"
+CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
+NOT_UNDOABLE: Final = ErrorCode.NOT_UNDOABLE
+NOTHING_TO_UNDO: Final = ErrorCode.NOTHING_TO_UNDO
+NOT_YET: Final = ErrorCode.NOT_UNDOABLE_YET
+ALREADY_UNDONE: Final = ErrorCode.ALREADY_UNDONE
+UNDER_WAY: Final = ErrorCode.UNDO_UNDER_WAY
+KEY_UNAVAILABLE: Final = ErrorCode.ENCRYPTION_KEY_UNAVAILABLE
 SAVED_DAYS: Final = 30
 SAVED_MS: Final = SAVED_DAYS * 86_400_000
 """How long the values that a command replaced are kept."""

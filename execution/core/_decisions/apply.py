@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import BATCH, is_batch, reported_progress, runs_in_batches
@@ -52,9 +53,9 @@ from execution.core.states import (
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
-RULED_ABSENT: Final = "ruled_absent"
+RULED_ABSENT: Final = ErrorCode.RULED_ABSENT
 """The code of an attempt that an operator ruled to have had no effect."""
-REBASED: Final = "rebased"
+REBASED: Final = ErrorCode.REBASED
 """The code of an attempt that was settled by a `rebase` ruling."""
 _PROVES_ABSENCE: Final = frozenset({Trigger.NOT_APPLIED, Trigger.REFUSED, Trigger.FOUND_ABSENT, Trigger.ABANDONED})
 
@@ -169,7 +170,7 @@ def step_state(
         window_open=window_open,
         outage_s=waited_s,
         refusal=None if action.observe is None or action.trusts_refusals else _recorded_refusal(saga, row),
-        found_absent=row.error_code == "absent",
+        found_absent=row.error_code == ErrorCode.ABSENT,
         sent_s=(now_ms - (row.last_attempt_at_ms or row.started_at_ms or row.created_at_ms)) / 1000,
         failed_before=any(attempt.cause in (AttemptCause.AFTER_FAILURE, AttemptCause.RECOVERY) for attempt in made),
     )
@@ -335,7 +336,7 @@ def apply_decision(draft: UnitOfWork, command_id: str, decision: StepDecision, a
     if row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS:
         _consume_approval(draft, command_id)
     if row.effect_class is EffectClass.PIVOT and decision.failure is FailureClass.CONFLICT:
-        void_approvals(draft, decision.code or "conflict")
+        void_approvals(draft, decision.code or ErrorCode.CONFLICT)
     facts = {"code": decision.code, "difference": list(decision.difference), **decision.facts}
     if decision.review is not None:
         open_review(draft, command_id, decision.review, facts, at)

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._decisions.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
 from execution.core._decisions.batches import end_after_some_batches
@@ -348,7 +349,7 @@ def _advance_step_compensation(
         quiescent_at_ms = context.quiet_at_ms.get(row.command_id, context.now_ms)
         if quiescent_at_ms is None:
             _set_compensation_state(draft, row, CompensationState.FAILED)
-            facts = {"code": "quiescence_unknown", "step": row.command_type}
+            facts = {"code": ErrorCode.QUIESCENCE_UNKNOWN, "step": row.command_type}
             open_review(draft, row.command_id, ReviewKind.COMPENSATION_FAILED, facts, context)
             return Wait(until_ms=None)
         earliest_start_ms = max(quiescent_at_ms, _visible_from_ms(draft, row))

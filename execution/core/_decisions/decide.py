@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, assert_never
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._decisions.duplicates import count_duplicates
 from execution.core._decisions.outage import backoff_s, is_misconfigured, is_outage
@@ -230,22 +231,22 @@ def _after_lookup_without_receipt(at: StepState, sighting: LookupResult, jitter:
     adopts = at.adopts or at.refusal is not None or (isinstance(sighting, Present) and sighting.skipped)
     match sighting:
         case Present() if (at.unproven or (at.refusal and not pivot)) and _should_repair(at, sighting):
-            return _back_to_reconciliation("incomplete")
+            return _back_to_reconciliation(ErrorCode.INCOMPLETE)
         case Present(receipt=receipt) if at.unproven or (adopts and (sighting.complete or not pivot)):
             return _success_decision(T.ADOPTED, sighting, receipt)
         case Present(difference=difference):
-            return _conflict_decision(T.FOUND_FOREIGN, "marker_without_attempt", difference)
+            return _conflict_decision(T.FOUND_FOREIGN, ErrorCode.MARKER_WITHOUT_ATTEMPT, difference)
         case Foreign(code=code) if at.fresh_in_s > 0:  # the read may predate our own last write
             return replace(_retry_decision(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
         case Foreign(code=code) if code == BASE_CHANGED and _nothing_applied(at):
             return _failure_decision(at, (T.NOT_APPLIED, T.GIVEN_UP), FailureClass.BUSINESS, code, at.on_refused)
-        case Foreign(code="gone", receipt=None) if at.retry.allows(at.attempts):
-            return _retry_or_fail(at, "gone", None, jitter)
+        case Foreign(code=ErrorCode.GONE, receipt=None) if at.retry.allows(at.attempts):
+            return _retry_or_fail(at, ErrorCode.GONE, None, jitter)
         case Foreign(code=code, difference=difference):
             return _conflict_decision(T.FOUND_FOREIGN, code, difference)
         case Absent():
             if at.unproven and at.repeat is ResendPolicy.NEVER and at.quiet_in_s != 0.0:
-                return _back_to_reconciliation("not_quiescent", at.quiet_in_s)
+                return _back_to_reconciliation(ErrorCode.NOT_QUIESCENT, at.quiet_in_s)
             return StepDecision(proceed=True)
         case CannotTell():
             return _pre_send_lookup_failed(at, sighting, jitter)
@@ -293,7 +294,7 @@ def after_verify(at: StepState, sighting: LookupResult, jitter: float) -> StepDe
         case Failed(code=code):
             return _decision_for_unknown_outcome(code)
         case Present(difference=difference) if _is_repairable(at, sighting):
-            return _reconcile_unseen_write(at, FailureClass.UNKNOWN, "incomplete", jitter, difference)
+            return _reconcile_unseen_write(at, FailureClass.UNKNOWN, ErrorCode.INCOMPLETE, jitter, difference)
         case Present(receipt=receipt):
             return _success_decision(T.SUCCEEDED, sighting, receipt)
         case Foreign(code=code, difference=difference):
@@ -377,8 +378,10 @@ def _after_foreign_object(at: StepState, seen: Foreign, jitter: float) -> StepDe
     """Treat the object as changed by someone else, unless the read may predate our own last write."""
     if at.fresh_in_s > 0:
         return _decision_to_look_up_again(seen.code, at.fresh_in_s)
-    if seen.code == "gone" and seen.receipt is None and at.looks_policy.allows(at.looks):
-        return _lookup_again_or_review(at, "gone" if at.landed is None else "accepted_not_visible", None, jitter)
+    if seen.code == ErrorCode.GONE and seen.receipt is None and at.looks_policy.allows(at.looks):
+        return _lookup_again_or_review(
+            at, ErrorCode.GONE if at.landed is None else "accepted_not_visible", None, jitter
+        )
     if at.landed is not None and not at.compensation:
         return _decision_after_drift(at.landed, seen.code, seen.difference)
     return _conflict_decision(T.FOUND_FOREIGN, seen.code, seen.difference)
@@ -401,13 +404,13 @@ def _after_partial_write(at: StepState, sighting: Present, jitter: float) -> Ste
         return _success_decision(T.FOUND_PRESENT, sighting, sighting.receipt)
     if at.shown_in_s and not at.completes:
         return _decision_to_look_up_again(
-            "incomplete", _next_lookup_delay_s(at, at.shown_in_s, jitter), sighting.difference
+            ErrorCode.INCOMPLETE, _next_lookup_delay_s(at, at.shown_in_s, jitter), sighting.difference
         )
     return StepDecision(
         moves=(T.REPEATABLE,),
         receipt=sighting.receipt,
         failure=FailureClass.TRANSIENT,
-        code="incomplete",
+        code=ErrorCode.INCOMPLETE,
         difference=sighting.difference,
         retry_in_s=_retry_in_s(at, jitter),
     )
@@ -436,14 +439,14 @@ def _after_proven_absent(at: StepState, jitter: float, second: bool) -> StepDeci
         if repeatable:
             return _retry_decision(T.REPEATABLE, at, "repeat_under_key", jitter)
         if at.quiet_in_s is None and at.lag_in_s > 0 and not at.looks_policy.allows(at.looks):
-            return _decision_to_look_up_again("not_quiescent", at.lag_in_s)
+            return _decision_to_look_up_again(ErrorCode.NOT_QUIESCENT, at.lag_in_s)
         if at.quiet_in_s is None:
-            return _lookup_again_or_review(at, "quiescence_unknown", None, jitter)
-        return _decision_to_look_up_again("not_quiescent", _next_lookup_delay_s(at, at.quiet_in_s, jitter))
+            return _lookup_again_or_review(at, ErrorCode.QUIESCENCE_UNKNOWN, None, jitter)
+        return _decision_to_look_up_again(ErrorCode.NOT_QUIESCENT, _next_lookup_delay_s(at, at.quiet_in_s, jitter))
     if at.effect is EffectClass.IRREVERSIBLE and at.unproven and not at.abandon:
         return _review_decision(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, "irreversible_in_doubt")
     if not at.abandon and at.retry.allows(at.attempts):
-        return _retry_decision(T.FOUND_ABSENT, at, "absent", jitter)
+        return _retry_decision(T.FOUND_ABSENT, at, ErrorCode.ABSENT, jitter)
     if not second:
         return StepDecision(again=True)
     code = "abandoned" if at.abandon else "retries_exhausted" if refusal is None else refusal.code

@@ -15,6 +15,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import since_last_batch
 from execution.core._host_obstacles import HOST_OUTAGES
 from execution.core.command import Attempt, Command, SagaState
@@ -23,11 +24,11 @@ from execution.core.states import AttemptSettlement, ResendPolicy
 RETRY_WINDOW_S: Final = 24 * 3_600.0
 PROBE_INTERVAL_MAX_S: Final = 50.0
 """Leaves room for the sweep and for jitter, so that recovery is noticed within a minute."""
-CREDENTIALS_REJECTED: Final = frozenset({"not_authenticated", "not_authorised"})
-BUSY: Final = "busy"
-UNREACHABLE: Final = "system_unreachable"
-LOGIN_REFUSED: Final = "login_refused"
-SYSTEM_CHANGED: Final = "system_changed"
+CREDENTIALS_REJECTED: Final = frozenset({ErrorCode.NOT_AUTHENTICATED, ErrorCode.NOT_AUTHORISED})
+BUSY: Final = ErrorCode.BUSY
+UNREACHABLE: Final = ErrorCode.SYSTEM_UNREACHABLE
+LOGIN_REFUSED: Final = ErrorCode.LOGIN_REFUSED
+SYSTEM_CHANGED: Final = ErrorCode.SYSTEM_CHANGED
 CONDITION_CODES: Final = {
     "slow": BUSY,
     "unreachable": UNREACHABLE,
@@ -35,7 +36,7 @@ CONDITION_CODES: Final = {
     "changed": SYSTEM_CHANGED,
 }
 """The error code for each `condition` of `remit.Unavailable`. The engine retries all of them alike."""
-_APPLICATION_CRASH: Final = frozenset({"http_500", "unreadable_answer"})
+_APPLICATION_CRASH: Final = frozenset({ErrorCode.HTTP_500, ErrorCode.UNREADABLE_ANSWER})
 _UNAVAILABLE: Final = re.compile(
     r"""
       (connect|connection|certificate|tls|dns|proxy)_\w+ | no_connection | no_answer\w* | (\w+_)?deadline
@@ -88,7 +89,10 @@ def attempts_lost_to_outage(saga: SagaState, row: Command, repeat: ResendPolicy)
     """
 
     def is_excused(attempt: Attempt) -> bool:
-        if attempt.settlement in (AttemptSettlement.UNSENT, AttemptSettlement.REFUSED) or attempt.code == "http_503":
+        if (
+            attempt.settlement in (AttemptSettlement.UNSENT, AttemptSettlement.REFUSED)
+            or attempt.code == ErrorCode.HTTP_503
+        ):
             return True
         return not row.receipt and not (repeat is ResendPolicy.NEVER and attempt.code in _APPLICATION_CRASH)
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._calls.batches import SKIPPED_SOME, shortfall_of
 from execution.core._calls.lost_values import VALUES_LOST, has_lost_values
@@ -394,9 +395,9 @@ def _wait_for_schedule(
     draft.unblock(Blocker.SCHEDULED)
     if not missed_schedule(draft.saga, definition, row, context.windows, context.now_ms):
         return None
-    draft.move(row.command_id, Trigger.GIVEN_UP, {"code": "too_late"})
+    draft.move(row.command_id, Trigger.GIVEN_UP, {"code": ErrorCode.TOO_LATE})
     draft.move(row.command_id, Trigger.PERSON_NEEDED)
-    facts = {"code": "too_late", "scheduled_ms": scheduled_ms}
+    facts = {"code": ErrorCode.TOO_LATE, "scheduled_ms": scheduled_ms}
     open_review(draft, row.command_id, ReviewKind.STUCK, facts, context)
     return Wait(until_ms=None)
 

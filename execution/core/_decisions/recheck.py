@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import is_batch
 from execution.core._decisions.duplicates import must_keep_own_object
 from execution.core.command import Attempt, Command, SagaState
@@ -37,7 +38,7 @@ def recheck_finished_saga(draft: UnitOfWork, at: DecisionContext) -> Next:
     times = {row.command_id: _recheck_due_ms(at.quiet_at_ms.get(row.command_id, at.now_ms), row) for row in doubtful}
     for command_id, time in times.items():
         if time is None:
-            facts = {"code": "quiescence_unknown", "attempts": len(draft.saga.open_attempts(command_id))}
+            facts = {"code": ErrorCode.QUIESCENCE_UNKNOWN, "attempts": len(draft.saga.open_attempts(command_id))}
             open_review(draft, command_id, ReviewKind.LATE_FACT, facts, at)
             draft.block(Blocker.FINDING_OPEN)
     return _recheck_or_wait(times, at)

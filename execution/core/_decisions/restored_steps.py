@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.readings import STATE_UNCLEAR, WRITE_NOT_SHOWN
 from execution.core._decisions.apply import RULED_ABSENT, action_of
 from execution.core._plans.groups import RESTORED
@@ -26,11 +27,11 @@ from execution.core.states import (
 )
 from execution.core.unit_of_work import UnitOfWork
 
-STATE_CHANGED: Final = "state_changed"
+STATE_CHANGED: Final = ErrorCode.STATE_CHANGED
 """The code of a lookup that finds the objects neither as the approver saw them nor as the write would leave them."""
-STATE_NOT_RECORDED: Final = "state_not_recorded"
+STATE_NOT_RECORDED: Final = ErrorCode.STATE_NOT_RECORDED
 """The code of a lookup that has no earlier reading, or no present one, to compare."""
-LOOKUP_NEEDS_RESULT: Final = "lookup_needs_result"
+LOOKUP_NEEDS_RESULT: Final = ErrorCode.LOOKUP_NEEDS_RESULT
 """The lookup follows an ID from the write's response, which was lost."""
 INCONCLUSIVE_READINGS: Final = frozenset(
     {STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED, WRITE_NOT_SHOWN, LOOKUP_NEEDS_RESULT}

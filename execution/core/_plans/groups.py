@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import SEALED
 from execution.core._calls.tools import has_tool_error
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt, receipt_json
@@ -33,7 +34,7 @@ LINK: Final = "group"
 """The key in a root's parameters that names the group which admitted it."""
 APPROVAL_SUFFIX: Final = "-plan"
 """Ends the ID of an approval that a group gave to one of its commands."""
-RESTORED: Final = "journal_restored"
+RESTORED: Final = ErrorCode.JOURNAL_RESTORED
 PARTLY_DONE: Final = "PARTLY_DONE"
 """Shown for a group that stopped and left effects behind. The registry stores it as SUCCESS with gaps."""
 NOT_REPRODUCIBLE: Final = "not_plannable"
@@ -163,7 +164,7 @@ def may_have_lost_calls(saga: SagaState) -> bool:
     """Whether calls may have run that the journal does not know, because no operator has ruled that out."""
     reviews = [review for review in saga.reviews if review.cause == RESTORED]
     return any(
-        each.closed_at_ms is None or (each.verdict != "continue" and each.reason != "move_confirmed")
+        each.closed_at_ms is None or (each.verdict != "continue" and each.reason != ErrorCode.MOVE_CONFIRMED)
         for each in reviews
     )
 

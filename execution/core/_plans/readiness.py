@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any, ClassVar, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.groups import listed_calls
@@ -18,7 +19,7 @@ from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.events import canonical
 from execution.core.states import CommandKind
 
-NOT_READY: Final = "not_ready"
+NOT_READY: Final = ErrorCode.NOT_READY
 """The error code of a plan that stopped because a call did not become ready."""
 WAIT_MAX_S: Final = 3_600
 FOLLOW_MS: Final = 86_400_000

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._decisions.duplicates import count_duplicates, must_keep_own_object
 from execution.core.command import Command, Review, SagaState, parse_params
 from execution.core.events import canonical
@@ -104,9 +105,9 @@ def find_discrepancy(subject: AuditSubject, sighting: LookupResult) -> Discrepan
             )
         case ExpectedEffect.STANDS, Present(complete=False, receipt=receipt, difference=difference):
             facts = {"difference": list(difference), "detail": receipt.data.get("page_detail")}
-            return _build_discrepancy(ReviewKind.DRIFT, "incomplete", **facts, version=receipt.version)
+            return _build_discrepancy(ReviewKind.DRIFT, ErrorCode.INCOMPLETE, **facts, version=receipt.version)
         case ExpectedEffect.STANDS, Absent():
-            return _build_discrepancy(ReviewKind.DRIFT, "effect_vanished")
+            return _build_discrepancy(ReviewKind.DRIFT, ErrorCode.EFFECT_VANISHED)
         case (
             (ExpectedEffect.STANDS | ExpectedEffect.UNDONE),
             Foreign(code=code, receipt=receipt, difference=difference),

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from capabilities.identifiers import is_segment
 from execution.catalog import Plan, PreviousVersion
+from execution.core.definition import APPROVAL_TTL_S
 from execution.core.events import canonical
 from execution.core.identity import resource_name
 from execution.policy.risk import NOTHING, RiskMinimum
@@ -38,7 +39,7 @@ class ProvisionSettings:
 
     services: Mapping[str, ServiceRules] = field(default_factory=dict)
     mail_domain: str = "remit.invalid"
-    approval_ttl_s: float = 72 * 3_600.0
+    approval_ttl_s: float = APPROVAL_TTL_S
     deadline_s: float = 7 * 86_400.0
 
 

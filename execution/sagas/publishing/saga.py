@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
 from execution.core.definition import SagaDefinition
 from execution.core.outcomes import BASE_CHANGED
@@ -93,7 +94,7 @@ SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
         *INLINE_IMAGE_STEPS,
         CREATE_WORDPRESS_DRAFT,
         STAGE_PUBLICATION_RECORD,
-        replace(VALIDATE_PUBLICATION, ends=frozenset({"slug_taken"})),
+        replace(VALIDATE_PUBLICATION, ends=frozenset({ErrorCode.SLUG_TAKEN})),
         HUMAN_APPROVAL,
         PUBLISH_WORDPRESS_POST,
         *TAG_STEPS,
@@ -123,7 +124,7 @@ SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
         STAGE_PUBLICATION_RECORD,
         replace(
             VALIDATE_PUBLICATION,
-            ends=frozenset({"slug_taken", BASE_CHANGED, MARKUP_STRIPPED, FIELD_REFUSED, NOTHING_TO_CHANGE}),
+            ends=frozenset({ErrorCode.SLUG_TAKEN, BASE_CHANGED, MARKUP_STRIPPED, FIELD_REFUSED, NOTHING_TO_CHANGE}),
         ),
         replace(HUMAN_APPROVAL, revision=draft_revision),
         PUBLISH_WORDPRESS_POST,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from _remit.error_codes import ErrorCode
 from execution.core.outcomes import CannotTell, Present
 from execution.ports.wordpress import PublicPage, WordPress
 from execution.sagas.withdrawal._redirect import is_at
@@ -37,5 +38,5 @@ async def _check_page(site: WordPress, params: WithdrawParams) -> dict[str, str]
 
 def _is_gone(page: PublicPage | CannotTell, post_id: str) -> bool:
     if isinstance(page, CannotTell):
-        return page.code in ("http_404", "http_410")
+        return page.code in (ErrorCode.HTTP_404, ErrorCode.HTTP_410)
     return page.post_id not in ("", post_id)

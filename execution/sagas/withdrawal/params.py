@@ -13,6 +13,7 @@ from html import unescape
 from typing import Any, Final
 from urllib.parse import unquote
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import Plan, PreviousVersion
 from execution.core._calls.undo import NOTHING_TO_UNDO, UNDOES
 from execution.ports._live_post import LivePost
@@ -135,7 +136,9 @@ def _undo_params(settings: PublishSettings, proposal: Proposal, previous: Previo
 
 def _agent_params(settings: PublishSettings, proposal: Proposal, previous: PreviousVersion) -> WithdrawParams:
     if proposal.version < previous.version:
-        raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=proposal.version)
+        raise IntakeRefused(
+            ErrorCode.STALE_VERSION, field="version", limit=previous.version + 1, actual=proposal.version
+        )
     post = None if proposal.base is None else LivePost.from_json(proposal.base)
     if post is not None and (post.cannot_edit or part_kind(post.post_id)):
         detail = post.cannot_edit or "Only posts and pages can be unpublished. Edit its text instead."

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding, CheckGate, OnRefused, StepDefinition
@@ -122,9 +123,14 @@ async def _find_unpublished(ports: Ports, context: StepContext) -> LookupResult:
     unsent = not context.unproven and UNPUBLISH not in context.receipts
     if unsent and isinstance(seen, Absent | Foreign) and (change := await _later_change(ports, context)):
         return change if isinstance(change, CannotTell) else Foreign(code=BASE_CHANGED, receipt=seen.receipt)
-    if params.by_agent and unsent and isinstance(seen, Foreign) and seen.code in ("changed", "scheduled"):
+    if (
+        params.by_agent
+        and unsent
+        and isinstance(seen, Foreign)
+        and seen.code in (ErrorCode.CHANGED, ErrorCode.SCHEDULED)
+    ):
         return Absent(receipt=seen.receipt)
-    if params.by_agent and isinstance(seen, Foreign) and seen.receipt and seen.code == "scheduled":
+    if params.by_agent and isinstance(seen, Foreign) and seen.receipt and seen.code == ErrorCode.SCHEDULED:
         return Absent(receipt=seen.receipt) if seen.receipt.version == expected_version(context) else seen
     return seen
 

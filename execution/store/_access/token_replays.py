@@ -10,10 +10,11 @@ from typing import Final
 
 from sqlalchemy import Connection, func, select
 
+from _remit.error_codes import ErrorCode
 from execution.store import schema
 from execution.store._sql.statements import insert_new
 
-WORTHLESS: Final = frozenset({"token_exhausted", "revoked"})
+WORTHLESS: Final = frozenset({ErrorCode.TOKEN_EXHAUSTED, ErrorCode.REVOKED})
 """The gateway's error codes for a replayed token."""
 USED_FOR_MAX: Final = 5
 T: Final = schema.RETURNED_TOKENS.c

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from execution.views._changed_objects import normalize
 from server.exits import CommandFailed, ExitCode
@@ -78,4 +79,4 @@ def _parse_moment(text: str, now_ms: int, *, is_end: bool) -> int:
 
 
 def _usage_error(message: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", message, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)

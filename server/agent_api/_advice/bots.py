@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.views._access_end import BOT_INFIX
 from server.agent_api.errors import Refusal, standard_refusal
 
@@ -35,7 +36,7 @@ def bot_name(agent: str, client_id: str) -> str:
 
 def invalid_token_refusal(code: str, agent: str, client_id: str) -> Refusal:
     """Return the refusal of a token that allows nothing any more. A bot that was removed cannot be renewed."""
-    if code == "decision_closed" and bot_name(agent, client_id):
+    if code == ErrorCode.DECISION_CLOSED and bot_name(agent, client_id):
         return standard_refusal(code, fix=_ENDED)
     return with_bot_advice(standard_refusal(code), agent, client_id)
 

@@ -6,7 +6,9 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-_DENIALS: Final = ("permission_denied", "left_out")
+from _remit.error_codes import ErrorCode
+
+_DENIALS: Final = (ErrorCode.PERMISSION_DENIED, ErrorCode.LEFT_OUT)
 """Other errors can quote a stored value, which could pose as advice."""
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import describe_limits
 from server.cli._access.limits import report_wider_access
@@ -216,7 +217,9 @@ def parse_risk_class(name: str) -> RiskClass:
         return RiskClass(name)
     except ValueError:
         known = ", ".join(RiskClass)
-        raise CommandFailed("usage", f'Unknown risk class "{name}".', f"Use one of: {known}.", ExitCode.USAGE) from None
+        raise CommandFailed(
+            ErrorCode.USAGE, f'Unknown risk class "{name}".', f"Use one of: {known}.", ExitCode.USAGE
+        ) from None
 
 
 def check_approvers(at: Installation, wanted: DecisionScope, deciding: Collection[str], people: int = 1) -> None:
@@ -310,7 +313,7 @@ def parse_intents(at: Installation, names: str | Sequence[str] | None) -> tuple[
     offered = list(at.config.settings.grants())
     if not names and "publish" not in offered and len(offered) > 1:
         fix = f"Add --intent with one or more of: {', '.join(offered)}."
-        raise CommandFailed("usage", "Several systems are configured.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Several systems are configured.", fix, ExitCode.USAGE)
     listed = (",".join(distinct_values(names)) or offered[0]).replace(",", " ").split() or [","]
     return tuple(dict.fromkeys(parse_intent(name, at.config.settings.intent) for name in listed))
 

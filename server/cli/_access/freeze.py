@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.console import RenderableType
 
+from _remit.error_codes import ErrorCode
 from server._history.lookup import find_status
 from server.cli.help_text import new_command_group
 from server.cli.options import (
@@ -179,6 +180,6 @@ def _freeze_scope(text: str | None, *, everything: bool) -> str:
     """Return the journal's name for the selected freeze scope."""
     if text is not None and everything:
         raise CommandFailed(
-            "usage", "--all and --scope cannot be combined.", "Remove one of the two options.", ExitCode.USAGE
+            ErrorCode.USAGE, "--all and --scope cannot be combined.", "Remove one of the two options.", ExitCode.USAGE
         )
     return f"freeze:{text or 'all'}"

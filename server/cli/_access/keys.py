@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_installation
 from server.cli.output import Output, render_document, render_table, text_line
@@ -121,7 +122,7 @@ def operator_key(
 
     if not is_segment(name):
         fix = "Use lower-case letters, digits, dots and dashes."
-        raise CommandFailed("usage", f'Invalid operator name "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid operator name "{name}".', fix, ExitCode.USAGE)
     path = (out or Path(f"{name}.pem")).absolute()
     key = generate_operator_key(name)
     save_private_key(key, path)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationKind
 from execution.core._decisions.schedules import long_schedule_of
 from execution.core.states import Blocker
@@ -133,7 +134,7 @@ def reauthorize(
 
     seconds = parse_duration_s(lasting)
     if seconds > GRANT_S:
-        raise CommandFailed("usage", "--for must be at most 7d.", "For example --for 12h.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--for must be at most 7d.", "For example --for 12h.", ExitCode.USAGE)
 
     async def run_reauthorize(at: Installation) -> None:
         from server._history.lookup import saga_of
@@ -201,7 +202,7 @@ def _scope_value(at: Installation, kind: RevocationKind, name: str) -> str:
 
     match kind:
         case RevocationKind.TOKEN if not is_id(name, "tok"):
-            raise CommandFailed("usage", "The argument is not a token ID.", _SEE[kind], ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "The argument is not a token ID.", _SEE[kind], ExitCode.USAGE)
         case RevocationKind.TOKEN:
             return f"{at.config.settings.gateway.issuer} {name}"
         case RevocationKind.AGENT:

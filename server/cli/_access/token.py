@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
+from capabilities.token import LIFETIME_S_MAX
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server._clients.config import (
@@ -159,7 +161,7 @@ def issue(
     from server._access.tokens import DecisionScope
 
     if watch and out is None and host is None:
-        raise CommandFailed("usage", "--watch needs a token file to renew.", "Add --out FILE.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--watch needs a token file to renew.", "Add --out FILE.", ExitCode.USAGE)
     beyond_queries = {"--intent": intent is not None, "--read-drafts": read_drafts, "--table": bool(table)}
     _check_query_only(query_only, any_query, beyond_queries | {"--read-only": read_only})
     _check_combinations(read_only and (no_reads or bool(article)), allow_rules and approvals > 1)
@@ -202,19 +204,21 @@ async def _chosen_intents(at: Installation, intent: IntentOption, decision: str 
 def _check_combinations(is_read_only_without_reads: bool, has_rules_and_approvers: bool) -> None:
     if is_read_only_without_reads:
         message = "With --no-reads or --article, a read-only token could read nothing."
-        raise CommandFailed("usage", message, "Remove that option or --read-only.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Remove that option or --read-only.", ExitCode.USAGE)
     if has_rules_and_approvers:
         message = "A rule cannot replace several approvers."
-        raise CommandFailed("usage", message, "Remove --allow-rules.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Remove --allow-rules.", ExitCode.USAGE)
 
 
 def _check_query_only(query_only: bool, any_query: bool, others: dict[str, bool]) -> None:
     if any_query and not query_only:
-        raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--any applies only to query-only tokens.", "Add --query-only.", ExitCode.USAGE
+        )
     for option, given in others.items():
         if query_only and given:
             message = f"--query-only and {option} cannot be combined."
-            raise CommandFailed("usage", message, "Remove one of the two options.", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, message, "Remove one of the two options.", ExitCode.USAGE)
 
 
 def install_target(host: McpHost | None, install: bool, file: Path | None) -> Path | None:
@@ -225,7 +229,7 @@ def install_target(host: McpHost | None, install: bool, file: Path | None) -> Pa
         return None
     if host is None:
         raise CommandFailed(
-            "usage", "--install requires --for.", "Add it, for example --for claude-code.", ExitCode.USAGE
+            ErrorCode.USAGE, "--install requires --for.", "Add it, for example --for claude-code.", ExitCode.USAGE
         )
     return file or config_file_of(host)
 
@@ -254,19 +258,25 @@ class TokenOutput:
         """Validate the options and fill in defaults before a token is issued."""
         if self.host is None and (self.url is not None or self.way is not ConnectionMode.CONNECT):
             raise CommandFailed(
-                "usage",
+                ErrorCode.USAGE,
                 "--url and --transport require --for.",
                 "Add it, for example --for claude-code.",
                 ExitCode.USAGE,
             )
         if self.brief and (self.host is None or self.way is not ConnectionMode.CONNECT):
             fix = "Use it with --for CLIENT and without --transport."
-            raise CommandFailed("usage", "--brief applies only to an entry for `remit connect`.", fix, ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, "--brief applies only to an entry for `remit connect`.", fix, ExitCode.USAGE
+            )
         if self.host in HEADERLESS and self.way is ConnectionMode.HTTP:
             fix = "Remove --transport. The client then runs `remit connect`, which sends the token."
-            raise CommandFailed("usage", f"{self.host} cannot send an Authorization header.", fix, ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, f"{self.host} cannot send an Authorization header.", fix, ExitCode.USAGE
+            )
         if self.target is not None and self._expiry_warning:
-            raise CommandFailed("usage", self._expiry_warning, "Remove --transport to use --install.", ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, self._expiry_warning, "Remove --transport to use --install.", ExitCode.USAGE
+            )
         out = self.out or (at.config.home / "tokens" / agent if self.host is not None else None)
         if out is None:
             return self
@@ -346,7 +356,9 @@ class TokenOutput:
             raise CommandFailed("no_address", "The gateway's public URL is not configured.", fix)
         if not is_safe_url(url):
             fix = "Use an https:// URL. http:// is allowed only for 127.0.0.1 and localhost."
-            raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE
+            )
         return url
 
 
@@ -419,7 +431,7 @@ def _parse_effects_duration_s(text: str) -> int:
     found = parse_duration_s(text)
     if not 0 < found <= EFFECT_S_MAX:
         raise CommandFailed(
-            "usage", "--effects must be between 1s and 7d.", "For example --effects 12h.", ExitCode.USAGE
+            ErrorCode.USAGE, "--effects must be between 1s and 7d.", "For example --effects 12h.", ExitCode.USAGE
         )
     return found
 
@@ -584,6 +596,8 @@ def revoke(
 def parse_lifetime_s(text: str) -> int:
     """Parse a token lifetime such as 90, 90s or 15m."""
     number, factor = (text[:-1], {"s": 1, "m": 60}[text[-1]]) if text[-1:] in ("s", "m") else (text, 1)
-    if not number.isdecimal() or not 0 < int(number) * factor <= 900:
-        raise CommandFailed("usage", "--ttl must be between 1s and 15m.", "For example --ttl 10m.", ExitCode.USAGE)
+    if not number.isdecimal() or not 0 < int(number) * factor <= LIFETIME_S_MAX:
+        raise CommandFailed(
+            ErrorCode.USAGE, "--ttl must be between 1s and 15m.", "For example --ttl 10m.", ExitCode.USAGE
+        )
     return int(number) * factor

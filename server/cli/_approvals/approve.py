@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli.options import (
     FullOption,
@@ -107,22 +108,26 @@ def approve(
     """
     if unguard_changed and not preview_again:
         fix = "Run `remit approve COMMAND --preview-again --unguard-changed`."
-        raise CommandFailed("usage", "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
     if preview_again and (command is None or hashes):
         fix = "Run `remit approve COMMAND --preview-again`, which shows the new hash."
-        raise CommandFailed("usage", "--preview-again needs one command ID, and no --hash.", fix, ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--preview-again needs one command ID, and no --hash.", fix, ExitCode.USAGE
+        )
     if run_at is not None and command is None:
-        raise CommandFailed("usage", "--at needs one command ID.", "Approve each proposal by itself.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--at needs one command ID.", "Approve each proposal by itself.", ExitCode.USAGE
+        )
     if allow_similar and command is None:
         fix = "Run `remit approve COMMAND --allow-similar`."
-        raise CommandFailed("usage", "--allow-similar needs one command ID.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--allow-similar needs one command ID.", fix, ExitCode.USAGE)
     if command is None and not (many or decision or agent or site):
         raise CommandFailed(
-            "usage", "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
+            ErrorCode.USAGE, "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
         )
     if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
         fix = "The options --access, --agent, --site and a repeated --hash require --many."
-        raise CommandFailed("usage", "Specify either one command ID or --many.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Specify either one command ID or --many.", fix, ExitCode.USAGE)
     if command is not None:
         renew = partial(_preview_again, command, operator_key, as_json, waive=unguard_changed)
         if preview_again and not with_installation(home, renew):
@@ -385,7 +390,9 @@ def request_changes(
     from execution.core.states import RejectionReason
 
     if not comment.strip():
-        raise CommandFailed("usage", "The comment is empty.", "Say what the agent should change.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "The comment is empty.", "Say what the agent should change.", ExitCode.USAGE
+        )
 
     async def run_request_changes(at: Installation) -> None:
         await sign_and_apply(
@@ -407,7 +414,7 @@ def _parse_rejection_reason(name: str) -> RejectionReason:
     known = [because.value for because in RejectionReason]
     if name not in known:
         raise CommandFailed(
-            "usage", f'Unknown --because code "{name}".', f"Use one of: {', '.join(known)}.", ExitCode.USAGE
+            ErrorCode.USAGE, f'Unknown --because code "{name}".', f"Use one of: {', '.join(known)}.", ExitCode.USAGE
         )
     return RejectionReason(name)
 

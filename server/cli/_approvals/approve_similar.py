@@ -7,6 +7,7 @@ from typing import Final
 
 from rich.console import RenderableType
 
+from _remit.error_codes import ErrorCode
 from capabilities.keys import OperatorKey
 from execution.core._calls.tools import intent_name
 from execution.policy.approval_rules import RuleTerms
@@ -55,7 +56,7 @@ async def similar_rule(at: Installation, shown: RequestScreen) -> SimilarRule:
         problem = (
             "Nothing was approved: no rule can approve calls like this one, or the agent's token accepts no rules."
         )
-        raise CommandFailed("usage", problem, _WITHOUT_OPTION, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, problem, _WITHOUT_OPTION, ExitCode.USAGE)
     rule_id = at.ids.new("rul")
     try:
         return SimilarRule(rule_id, calls, calls.default_terms(at, rule_id))

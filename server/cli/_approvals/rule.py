@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._access.decisions import parse_agent_name
 from server.cli.help_text import new_command_group
 from server.cli.options import (
@@ -171,7 +172,7 @@ def _parse_conditions(given: list[str]) -> dict[str, list[str]]:
         field, equals, value = condition.partition("=")
         if not equals:
             raise CommandFailed(
-                "usage", f'Invalid condition "{condition}".', "Write --where FIELD=VALUE.", ExitCode.USAGE
+                ErrorCode.USAGE, f'Invalid condition "{condition}".', "Write --where FIELD=VALUE.", ExitCode.USAGE
             )
         allowed.setdefault(field, []).append(value)
     return allowed
@@ -191,6 +192,6 @@ def _parse_bounded_duration_s(option: str, text: str) -> int:
     seconds = parse_duration_s(text)
     if not 0 < seconds <= DAYS_MAX * 86_400:
         raise CommandFailed(
-            "usage", f"{option} must be between 1s and {DAYS_MAX}d.", f"Try {option} 7d.", ExitCode.USAGE
+            ErrorCode.USAGE, f"{option} must be between 1s and {DAYS_MAX}d.", f"Try {option} 7d.", ExitCode.USAGE
         )
     return seconds

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, pluralize, text_line
 from server.exits import CommandFailed, ExitCode
@@ -69,10 +70,10 @@ def _first_daily_file(config: Config, folder: Path | None) -> Path:
 
     if not config.settings.team.is_shared:
         fix = "Run `remit backup FOLDER` from cron or another scheduler."
-        raise CommandFailed("usage", "Only a shared server makes daily backups.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Only a shared server makes daily backups.", fix, ExitCode.USAGE)
     if folder is None or not folder.expanduser().is_dir():
         fix = "Create it first, and write it like `remit backup /mnt/backups --daily`."
-        raise CommandFailed("usage", "--daily needs an existing folder.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--daily needs an existing folder.", fix, ExitCode.USAGE)
     return folder / daily_name(config, SystemClock().now_ms())
 
 
@@ -199,7 +200,7 @@ class _JournalCheck:
         try:
             asyncio.run(self._verify(home))
         except StoreError as error:
-            if error.code not in ("store_too_old", "store_too_new"):
+            if error.code not in (ErrorCode.STORE_TOO_OLD, ErrorCode.STORE_TOO_NEW):
                 raise CommandFailed("backup_damaged", f"The journal is damaged: {error.what}.", self.fix) from None
 
     async def _verify(self, home: Path) -> None:

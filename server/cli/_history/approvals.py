@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, parse_duration_s, with_installation
 from server.cli.output import Output, render_table
 from server.exits import CommandFailed, ExitCode
@@ -32,7 +33,7 @@ def list_approvals(
     from server._history.approval_export import approval_rows, as_csv
 
     if csv and as_json:
-        raise CommandFailed("usage", "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
 
     async def run_approvals(at: Installation) -> None:
         rows = await approval_rows(at, 0 if since is None else at.clock.now_ms() - parse_duration_s(since) * 1000)

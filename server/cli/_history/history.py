@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
@@ -47,13 +48,13 @@ def search_history(
     filters = {"since": since, "until": until, "person": person}
     if csv:
         if as_json:
-            raise CommandFailed("usage", "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
         _print_csv(home, text, filters)
         return
     if given := [option for option, value in filters.items() if value is not None]:
-        raise CommandFailed("usage", f"--{given[0]} needs --csv.", "Add --csv.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"--{given[0]} needs --csv.", "Add --csv.", ExitCode.USAGE)
     if not text:
-        raise CommandFailed("usage", "The name is empty.", "Give a name such as `customer 41`.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The name is empty.", "Give a name such as `customer 41`.", ExitCode.USAGE)
 
     async def run_search(at: Installation) -> None:
         found = await search_changes(at, text, limit=limit)
@@ -77,7 +78,9 @@ def _print_csv(home: Path | None, name: str, filters: Mapping[str, str | None]) 
 
     for option, value in filters.items():
         if value is not None and not value.strip():
-            raise CommandFailed("usage", f"--{option} is empty.", "Give it a value, or leave it out.", ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, f"--{option} is empty.", "Give it a value, or leave it out.", ExitCode.USAGE
+            )
     texts = {option: (value or "").strip() for option, value in filters.items()}
 
     async def run_export(at: Installation) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from rich.console import RenderableType
 
+from _remit.error_codes import ErrorCode
 from execution.core.states import Blocker, State
 from execution.store._approvals import pending
 from execution.store._objects.search import OPEN
@@ -81,7 +82,7 @@ def _parse_states(names: Sequence[str]) -> set[str]:
     named = {part.strip().upper().replace("-", "_") for name in names for part in name.split(",")}
     if unknown := named - known - {"OPEN"}:
         fix = f"Use open (any unfinished state) or one of: {', '.join(sorted(known)).lower()}."
-        raise CommandFailed("usage", f'Unknown state "{min(unknown).lower()}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Unknown state "{min(unknown).lower()}".', fix, ExitCode.USAGE)
     return {name if name in known else OPEN for name in named}
 
 

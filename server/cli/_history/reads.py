@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator, with_installation
 from server.cli.output import Output, pluralize, render_table, text_line
 from server.configuration.roles import OperatorVerb
@@ -41,7 +42,7 @@ def list_reads(
 
     if erase and not search.strip():
         fix = "Add --search with a read's ID or the text to look for."
-        raise CommandFailed("usage", "--erase needs --search.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--erase needs --search.", fix, ExitCode.USAGE)
 
     async def run_erasure(at: Installation) -> None:
         from server.cli._journal.artifact import _confirm_erasure, _finish_erasure

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
@@ -151,7 +152,10 @@ def list_commands(
     """List pending approvals, open problems and recent commands."""
     if articles and (agent is not None or state):
         raise CommandFailed(
-            "usage", "--articles cannot be combined with --agent or --state.", "Remove one of them.", ExitCode.USAGE
+            ErrorCode.USAGE,
+            "--articles cannot be combined with --agent or --state.",
+            "Remove one of them.",
+            ExitCode.USAGE,
         )
 
     async def run_list_commands(at: Installation) -> None:

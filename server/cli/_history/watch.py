@@ -20,6 +20,7 @@ import typer
 from rich.console import Console, Group
 from rich.live import Live
 
+from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server._history.lookup import find_status
 from server.cli._history.status import describe_wait, exit_code, render_steps
@@ -62,7 +63,10 @@ def watch(
     """
     if (command is None) != everything:
         raise CommandFailed(
-            "usage", "Specify either one command ID or --all.", "Run `remit ls` to list commands.", ExitCode.USAGE
+            ErrorCode.USAGE,
+            "Specify either one command ID or --all.",
+            "Run `remit ls` to list commands.",
+            ExitCode.USAGE,
         )
     for_s = None if timeout is None else float(parse_duration_s(timeout))
     endless = everything or forever

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
@@ -54,7 +55,7 @@ def move(
         days = at.config.settings.retention.older_than_days
         if older_than is None and days is None:
             fix = "Add --older-than 180d, or set older_than_days under [retention]."
-            raise CommandFailed("usage", "No minimum age for archiving is set.", fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "No minimum age for archiving is set.", fix, ExitCode.USAGE)
         older_than_s = parse_duration_s(older_than) if older_than is not None else (days or 0) * 86_400
         await acting_operator(at, operator, OperatorVerb.ARCHIVE).sign_and_record("journal", older_than_s=older_than_s)
         with progress_bar("Archiving", hidden=as_json):

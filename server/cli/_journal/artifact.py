@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator, with_installation
 from server.cli.output import Output, on_terminal, pluralize, text_line
@@ -51,10 +52,10 @@ def put(
 
     if name is not None and not (is_resource(name) and not name.startswith("sha256/")):
         fix = "Use segments of a-z, 0-9, '.', '_' and '-' joined by '/', for example article/0028/v1."
-        raise CommandFailed("usage", f'Invalid artifact name "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid artifact name "{name}".', fix, ExitCode.USAGE)
     if format_ not in MEDIA_TYPES:
         fix = f"Use one of: {', '.join(MEDIA_TYPES)}."
-        raise CommandFailed("usage", f'Unknown format "{format_}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Unknown format "{format_}".', fix, ExitCode.USAGE)
     if file.stat().st_size > IMAGE_BYTES_MAX:  # the largest limit of any type, checked before reading
         raise _too_large_error(file.stat().st_size, IMAGE_BYTES_MAX)
 
@@ -126,14 +127,14 @@ def get(
         found = await load_content(at, digest)
         if found is None:
             raise CommandFailed(
-                "artifact_missing",
+                ErrorCode.ARTIFACT_MISSING,
                 f"Artifact {ref} was not found.",
                 "Use the reference printed by `remit artifact put`.",
             )
         if found.content is None:
             what = f"Artifact {ref} was erased, or its archive file is missing."
             raise CommandFailed(
-                "artifact_erased",
+                ErrorCode.ARTIFACT_ERASED,
                 what,
                 "Restore the archive file, or store the content again with `remit artifact put FILE`.",
             )
@@ -227,6 +228,8 @@ async def _resolve_reference(at: Installation, ref: str) -> str:
         return ref.removeprefix(uploads.PREFIX)
     if found is None:
         raise CommandFailed(
-            "artifact_missing", f"Artifact {ref} was not found.", "Use the reference printed by `remit artifact put`."
+            ErrorCode.ARTIFACT_MISSING,
+            f"Artifact {ref} was not found.",
+            "Use the reference printed by `remit artifact put`.",
         )
     return found

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server.cli._access.limits import ReadOnlyOption, TableOption, check_table_option, report_wider_access
@@ -88,7 +89,7 @@ def add(
     if webhook is not None:
         receiver = WebhookOptions(url=webhook, header=webhook_header, private=webhook_private)
     elif webhook_header or webhook_private:
-        raise CommandFailed("usage", "The webhook has no URL.", "Add --webhook URL.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The webhook has no URL.", "Add --webhook URL.", ExitCode.USAGE)
 
     async def run_add(at: Installation) -> None:
         who = acting_operator(at, operator, OperatorVerb.DECISION_OPEN)
@@ -173,7 +174,7 @@ def set_quotas(
     quotas = BotQuotas(open=open_max, uses=uses, upload_mib=upload_mib)
     if not quotas.given():
         raise CommandFailed(
-            "usage", "There is nothing to change.", "Pass --open, --uses or --upload-mib.", ExitCode.USAGE
+            ErrorCode.USAGE, "There is nothing to change.", "Pass --open, --uses or --upload-mib.", ExitCode.USAGE
         )
 
     async def run_set(at: Installation) -> None:

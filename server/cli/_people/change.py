@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server._access.limit_options import LimitOptions
 from server._people.wording import describe_access
@@ -53,15 +54,19 @@ def change(
     from server.configuration._system_limits import systems_key
 
     if not name.removeprefix(PERSON):  # it would stand for the home's only administrator
-        raise CommandFailed("usage", "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "The name is empty.", "Run `remit people ls` for the names.", ExitCode.USAGE
+        )
     chosen = {OperatorRole.USE: use, OperatorRole.APPROVE: approve}
     roles = {role: is_given for role, is_given in chosen.items() if is_given is not None}
     if system and all_systems:
-        raise CommandFailed("usage", "--system and --all-systems cannot be combined.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--system and --all-systems cannot be combined.", "Remove one.", ExitCode.USAGE
+        )
     options = LimitOptions(read_only, table, until, all_tables)
     if not (roles or system or all_systems or options.is_given):
         fix = "Add an option such as --no-approve, --system NAME, --read-only, --table NAME or --until WHEN."
-        raise CommandFailed("usage", "No change was given.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "No change was given.", fix, ExitCode.USAGE)
 
     async def run_change(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)

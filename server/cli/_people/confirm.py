@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server._people.wording import describe_access
 from server.cli._people.operator import note_approving_key, note_joining, note_other_hosts
 from server.cli.options import HomeOption, JsonOption, with_installation
@@ -33,7 +34,7 @@ def confirm(
     codes = dict(zip(pairs[::2], pairs[1::2], strict=False))
     if 2 * len(codes) != len(pairs):
         fix = "Write it like `remit people confirm ann CODE ben CODE`."
-        raise CommandFailed("usage", "Name each person once, followed by their code.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Name each person once, followed by their code.", fix, ExitCode.USAGE)
 
     async def run_confirm(at: Installation) -> None:
         for name, code in codes.items():

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli._people.operator import note_other_hosts
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
@@ -30,7 +31,9 @@ def emergency(
     from server._people.emergency_access import people_with_emergency_access, set_emergency_access
 
     if (off and not names) or not all(name.strip().removeprefix(PERSON) for name in names or ()):
-        raise CommandFailed("usage", "A name is missing.", "Run `remit people ls` for the names.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "A name is missing.", "Run `remit people ls` for the names.", ExitCode.USAGE
+        )
 
     async def run_emergency(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server._people.wording import describe_access
@@ -68,12 +69,12 @@ def invite(
 
     valid_s, people = parse_duration_s(ttl), distinct_values(names)
     if not 0 < valid_s <= INVITATION_S_MAX:
-        raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
     options = LimitOptions(read_only, table, until, all_tables)
     if add_device or replace:
         if len(people) > 1 or any((use, approve, role, system, site, all_systems, options.is_given)):
             message = "--add-device and --replace take one name, and keep that person's roles and limits."
-            raise CommandFailed("usage", message, "To change those, run `remit people set`.", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, message, "To change those, run `remit people set`.", ExitCode.USAGE)
         operator.invite(people[0], add_device=add_device, replace=replace, ttl=ttl, home=home, as_json=as_json)
         return
     roles = ["use"] * use + ["approve"] * approve + [each.value for each in role or ()]

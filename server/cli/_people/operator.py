@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli._access.limits import report_wider_access
 from server.cli._people.phone import add_phone
@@ -85,11 +86,11 @@ def invite(
     from server.agent_api.results import format_time
 
     if not 0 < parse_duration_s(ttl) <= INVITATION_S_MAX:
-        raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
     if (add_device or replace) and (intent or site or role):
         fix = "Leave out --role, --system and --site."
         option = "--replace" if replace else "--add-device"
-        raise CommandFailed("usage", f"{option} keeps the operator's roles and limits.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"{option} keeps the operator's roles and limits.", fix, ExitCode.USAGE)
 
     async def run_invite(at: Installation) -> None:
         settings, output, section = at.config.settings, Output(as_json), None

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
@@ -78,7 +79,7 @@ def add_phone(
 def _check_ntfy_server(url: str) -> None:
     if not re.fullmatch(r"(https://[\w.-]+|http://(127\.0\.0\.1|localhost))(:\d{1,5})?/?", url, re.ASCII):
         fix = f"Write it like {NTFY_URL}, without a topic. Remit chooses one that nobody can guess."
-        raise CommandFailed("usage", "--ntfy is not the HTTPS address of a server.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--ntfy is not the HTTPS address of a server.", fix, ExitCode.USAGE)
 
 
 def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
@@ -89,7 +90,7 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
     url = chosen or console.public_url
     if url and not re.fullmatch(r"https://[a-z0-9.-]*[a-z][a-z0-9.-]*(:[0-9]{1,5})?", url):
         fix = "Write it like https://remit.example.org. Passkeys need a host name, and the console has no path."
-        raise CommandFailed("usage", "--url is not an HTTPS address with a host name.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--url is not an HTTPS address with a host name.", fix, ExitCode.USAGE)
     tailscale = Tailscale.find() if console.port and not chosen else None
     if url and (tailscale is None or url != tailscale.url(console.port) or tailscale.is_serving(console.port)):
         return url

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
 from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
@@ -27,7 +28,7 @@ def self_approval(
     from server._people.self_approval import describe_policy, set_self_approval
 
     if off and not systems:
-        raise CommandFailed("usage", "--off needs a system.", "Add the system's name.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--off needs a system.", "Add the system's name.", ExitCode.USAGE)
 
     async def run_self_approval(at: Installation) -> None:
         settings, output = at.config.settings, Output(as_json)

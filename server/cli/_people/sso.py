@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_exact_duration
 from server._access.limit_options import describe_limits
 from server._people.wording import describe_access
@@ -237,7 +238,7 @@ def _read_secret(file: Path | None) -> str:
         text = files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
     else:  # the message omits the name, which may be the secret itself
         fix = "Give --secret-file an existing file, or - to read stdin."
-        raise CommandFailed("usage", "The client secret is missing.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The client secret is missing.", fix, ExitCode.USAGE)
     return files.single_value(text, "The client secret")
 
 

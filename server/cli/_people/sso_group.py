@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server._access.limit_options import LimitOptions, describe_limits
 from server.cli._access.limits import (
     AllTablesOption,
@@ -48,7 +49,7 @@ def group(
     options, systems = LimitOptions(read_only, table, until, all_tables), distinct_values(system)
     if not (options.is_given or systems):
         fix = "Add --system NAME, --read-only, --table NAME or --until WHEN."
-        raise CommandFailed("usage", "No change was given.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "No change was given.", fix, ExitCode.USAGE)
 
     async def run_group(at: Installation) -> None:
         sso = sso_of(at.config.settings)
@@ -56,10 +57,10 @@ def group(
         before = sso.group.get(name, GroupSection())
         use = tuple(sorted(systems)) or before.use
         if not name or not name.isprintable():
-            raise CommandFailed("usage", "The group's name is empty or invalid.", "", ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "The group's name is empty or invalid.", "", ExitCode.USAGE)
         if not use and (options.limits_writes or not before.approve):
             fix = "Check the name with `remit sso status`, or add --system NAME."
-            raise CommandFailed("usage", f'The group "{name}" cannot use agents.', fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, f'The group "{name}" cannot use agents.', fix, ExitCode.USAGE)
         keys = before.model_dump() | {"use": use} | options.changed_keys(at, None if ALL_SYSTEMS in use else use)
         after = GroupSection.model_validate({k: v for k, v in keys.items() if v is not None}, strict=False)
         await check_table_option(at, after.tables if table else None)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._access.limits import report_wider_access
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
 from server.cli.output import Output, text_line
@@ -38,15 +39,17 @@ def two_approvers(
 
     if deletions and deleted_rows is not None:
         raise CommandFailed(
-            "usage", "--deletions and --deleted-rows cannot be combined.", "Remove one.", ExitCode.USAGE
+            ErrorCode.USAGE, "--deletions and --deleted-rows cannot be combined.", "Remove one.", ExitCode.USAGE
         )
     limit = TwoApproversSection(rows=rows, deleted_rows=0 if deletions else deleted_rows, irreversible=irreversible)
     has_condition = limit != TwoApproversSection()
     if off and has_condition:
-        raise CommandFailed("usage", "--off cannot be combined with a condition.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--off cannot be combined with a condition.", "Remove one.", ExitCode.USAGE
+        )
     if (systems or replace) and not (off or has_condition):
         fix = "Add --rows N, --deletions, --deleted-rows N, --irreversible or --off."
-        raise CommandFailed("usage", "No condition was given.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "No condition was given.", fix, ExitCode.USAGE)
 
     async def run_two_approvers(at: Installation) -> None:
         settings, output, names = at.config.settings, Output(as_json), distinct_values(systems)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from capabilities.resources import AGENT_PREFIX
 from execution.text.timestamps import format_timestamp
 from server.cli.help_text import new_command_group
@@ -98,7 +99,7 @@ def send_test(name: Name, home: HomeOption = None, as_json: JsonOption = False) 
         event = WebhookEvent(event_id=at.ids.new("evt"), kind="remit.test", data=data, at=now)
         if code := await post_event(at.config, at.clock, agent, event):
             message = f"The webhook of {name} did not accept the test event."
-            raise CommandFailed("webhook_failing", message, describe_failure(code))
+            raise CommandFailed(ErrorCode.WEBHOOK_FAILING, message, describe_failure(code))
         await resume_deliveries(at, agent)
         Output(as_json).show({"agent": agent, "accepted": True}, text_line("The receiver accepted the test event."))
 
@@ -142,4 +143,4 @@ def _document(agent: str, host: str, backlog: Backlog | None) -> dict[str, Any]:
 
 
 def _no_webhook_error(name: str) -> CommandFailed:
-    return CommandFailed("usage", f'"{name}" has no webhook.', "Run `remit webhook ls`.", ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, f'"{name}" has no webhook.', "Run `remit webhook ls`.", ExitCode.USAGE)

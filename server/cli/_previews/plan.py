@@ -11,6 +11,7 @@ import typer
 from rich.console import RenderableType
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli._access.decisions import parse_intent
 from server.cli.help_text import new_command_group
@@ -200,7 +201,7 @@ def _read_arguments_file(file: Path, fix: str) -> dict[str, Any]:
         text = files.read_text(file, bytes_max=ARGUMENTS_BYTES_MAX)
     given = files.parse_json(text, name)
     if not isinstance(given, dict):
-        raise CommandFailed("usage", f"{name} does not contain a JSON object.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"{name} does not contain a JSON object.", fix, ExitCode.USAGE)
     return given
 
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core.states import ReviewKind, Verdict
 from execution.store._approvals.pending import ReviewFilter, ReviewItem, ReviewPage
 from execution.text.timestamps import format_age
@@ -64,7 +65,7 @@ async def rule_many(
     """List the reviews, confirm, and submit the rulings. Return exit code 1 if a submission is refused."""
     if wanted.kind is None and wanted.cause is None:
         fix = "Add --kind or --cause. Run `remit review ls` to see the open reviews."
-        raise CommandFailed("usage", "Ruling on many reviews requires a filter.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Ruling on many reviews requires a filter.", fix, ExitCode.USAGE)
     now_ms = at.clock.now_ms()
     matching = await at.operations().reviews(wanted.review_filter(at.tenant, now_ms), wanted.limit)
     chosen = matching.questions

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, render_table, text_line
@@ -69,7 +70,7 @@ def add(
 
     if says not in set(ReportedOutcome):
         said = f'The observation must be "there" or "gone", not "{says}".'
-        raise CommandFailed("usage", said, f"For example `{_EXAMPLE}`.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, said, f"For example `{_EXAMPLE}`.", ExitCode.USAGE)
     system, _, name = (message or "").partition("=")
 
     async def run_add(at: Installation) -> None:
@@ -128,7 +129,7 @@ def ls(
 
 
 def _inbox_failure(error: Any) -> CommandFailed:
-    usage = error.code == "invalid_fact"
+    usage = error.code == ErrorCode.INVALID_FACT
     fix = _INVALID.get(error.field, "") if usage else _FIXES.get(error.code, "")
     said = f"The report was not recorded: {error.code.replace('_', ' ')}."
     return CommandFailed(error.code, said, fix, ExitCode.USAGE if usage else ExitCode.FAILED)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from server.cli.help_text import new_command_group
 from server.cli.options import (
@@ -198,7 +199,7 @@ def rule(
 
     if review_id is not None and (cause or kind or older_than or newer_than or dry_run):
         raise CommandFailed(
-            "usage",
+            ErrorCode.USAGE,
             "Filters and --dry-run cannot be combined with a review ID.",
             "Remove those options or the ID.",
             ExitCode.USAGE,
@@ -230,15 +231,15 @@ def _parse_verdict(after_review: str | None, as_: str | None) -> Verdict:
 
     if after_review is not None and as_ is not None:
         fix = f"Use either {after_review} after REVIEW or --as {as_}."
-        raise CommandFailed("usage", "The verdict is given twice.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The verdict is given twice.", fix, ExitCode.USAGE)
     name = after_review or as_
     if name is None:
         fix = "Use REVIEW VERDICT for one review, or --as VERDICT with --kind or --cause for many."
-        raise CommandFailed("usage", "A verdict is required.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "A verdict is required.", fix, ExitCode.USAGE)
     known = [verdict.value for verdict in Verdict]
     if name not in known:
         fix = f"Use one of: {', '.join(known)}. `remit review show REVIEW` lists those that apply."
-        raise CommandFailed("usage", f'Unknown verdict "{name}".', fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f'Unknown verdict "{name}".', fix, ExitCode.USAGE)
     return Verdict(name)
 
 
@@ -248,7 +249,7 @@ def _parse_review_kind(name: str | None) -> ReviewKind | None:
     known = [kind.value for kind in ReviewKind]
     if name is not None and name not in known:
         raise CommandFailed(
-            "usage", f'Unknown review kind "{name}".', f"Use one of: {', '.join(known)}.", ExitCode.USAGE
+            ErrorCode.USAGE, f'Unknown review kind "{name}".', f"Use one of: {', '.join(known)}.", ExitCode.USAGE
         )
     return None if name is None else ReviewKind(name)
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
@@ -76,9 +77,11 @@ def _parse_arguments(text: str) -> dict[str, Any]:
     try:
         parsed = json.loads(text)
     except (ValueError, RecursionError) as error:
-        raise CommandFailed("usage", f"The arguments are not valid JSON: {error}", fix, ExitCode.USAGE) from None
+        raise CommandFailed(
+            ErrorCode.USAGE, f"The arguments are not valid JSON: {error}", fix, ExitCode.USAGE
+        ) from None
     if not isinstance(parsed, dict):
-        raise CommandFailed("usage", "The arguments are not a JSON object.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The arguments are not a JSON object.", fix, ExitCode.USAGE)
     return parsed
 
 
@@ -98,7 +101,7 @@ async def _list_tools(target: CallTarget) -> Sequence[Tool]:
             raise CommandFailed(error.refusal.code, "The tools could not be listed.", error.refusal.fix) from None
         except NoGatewayResponse:
             message = f"Remit does not respond at {target.url}."
-            raise CommandFailed("unavailable", message, "Start `remit up`.") from None
+            raise CommandFailed(ErrorCode.UNAVAILABLE, message, "Start `remit up`.") from None
 
 
 def _show_tools(tools: Sequence[Tool], output: Output) -> None:

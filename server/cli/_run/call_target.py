@@ -6,6 +6,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from _remit.platform import POSIX
 from adapters.transport.network import DIRECT, Proxy
 from server.cli.version import installed_version
@@ -42,7 +43,9 @@ def choose_target(home: Path | None, url: str | None, token_file: Path | None, c
         return _joined_target(sign_ins, ca)
     if url is None or not is_safe_url(url):
         fix = "Pass --url with an https:// URL. http:// is allowed only for 127.0.0.1 and localhost."
-        raise CommandFailed("usage", "The gateway's URL is missing, or not safe for a token.", fix, ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "The gateway's URL is missing, or not safe for a token.", fix, ExitCode.USAGE
+        )
     return CallTarget(url, _existing_token_file(token_file), ca)
 
 
@@ -54,14 +57,14 @@ def _home_target(home: Path | None, token_file: Path | None, ca: Path | None) ->
     config = load_config(home)
     url = config.settings.http.url()
     if url is None:
-        raise CommandFailed("usage", "The gateway's URL is unknown.", "Set [http] public_url.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The gateway's URL is unknown.", "Set [http] public_url.", ExitCode.USAGE)
     return CallTarget(url, _existing_token_file(token_file or config.home / "tokens" / "writer"), ca)
 
 
 def _existing_token_file(file: Path) -> Path:
     if not file.exists():
         fix = "Start `remit up`, or pass --token-file with a token from `remit token issue`."
-        raise CommandFailed("usage", f"The token file {file} does not exist.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"The token file {file} does not exist.", fix, ExitCode.USAGE)
     return file
 
 
@@ -71,10 +74,10 @@ def _joined_target(sign_ins: dict[Path, str], ca: Path | None) -> CallTarget:
     servers = sorted(set(sign_ins.values()))
     if not servers:
         fix = "Run `remit join`, or pass --url and --token-file."
-        raise CommandFailed("usage", "This computer is not signed in to the server.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "This computer is not signed in to the server.", fix, ExitCode.USAGE)
     if len(servers) > 1:
         fix = f"Choose one with --url: {', '.join(servers)}."
-        raise CommandFailed("usage", "This computer has joined several servers.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "This computer has joined several servers.", fix, ExitCode.USAGE)
     # Each client is an agent of its own. The choice must be stable, because a retry needs the same agent.
     file = min(sign_ins)
     url = servers[0]

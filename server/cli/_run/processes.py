@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, OperatorOption
 from server.cli.output import Output
 from server.cli.version import installed_version
@@ -70,10 +71,12 @@ def serve(
     if http is None:
         http = section.enabled
     if not http and (host, port) != (None, None):
-        raise CommandFailed("usage", "--host and --port require the HTTP transport.", "Add --http.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--host and --port require the HTTP transport.", "Add --http.", ExitCode.USAGE
+        )
     if http and token_file is not None:
         fix = "Remove --token-file. Over HTTP, each request carries its own token."
-        raise CommandFailed("usage", "--token-file requires the stdio transport.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--token-file requires the stdio transport.", fix, ExitCode.USAGE)
     endpoint: socket.socket | ProtocolStreams
     metrics: socket.socket | None = None
     if http:
@@ -160,16 +163,16 @@ def connect(
 
     if not is_safe_url(url):
         fix = "Use an https:// URL without a query or password. http:// is allowed only for 127.0.0.1 and localhost."
-        raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The gateway URL is not safe for sending a token.", fix, ExitCode.USAGE)
     if sum(map(bool, (token_file, sign_in, bot))) != 1 or (key_file and not bot):
         fix = "For a team's server, `remit join` sets up the client."
-        raise CommandFailed("usage", "Pass either --token-file, --sign-in or --bot.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Pass either --token-file, --sign-in or --bot.", fix, ExitCode.USAGE)
     file = (token_file or sign_in or _NO_FILE).expanduser().absolute()
     try:
         via = Proxy.parse(proxy) if proxy else None
     except ValueError:
         raise CommandFailed(
-            "usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
+            ErrorCode.USAGE, "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
         ) from None
     joined: RenewingTokens | None = None
     if sign_in:

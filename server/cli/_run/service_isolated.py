@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from server._isolated.service import Installed, IsolatedService
 from server.cli._run.up import AGENT_DEFAULT
 from server.cli._run.up_options import TokenOptions, report_limits
@@ -36,7 +37,7 @@ def install(home: Path | None, agent: str | None, given: TokenOptions, *, print_
     """Move the home to its own account, or update the service that it already has."""
     if platform.system() != "Linux":
         fix = 'On macOS, follow the steps in the guide "Isolate Remit".'
-        raise CommandFailed("usage", "--isolated needs Linux with systemd.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "--isolated needs Linux with systemd.", fix, ExitCode.USAGE)
     service = isolated_service(home)
     agent = agent or service.installed_agent() or AGENT_DEFAULT
     installed = service.installed_options()

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from execution.store.errors import StoreError, StoreTooOld
 from server._setup.auto_migration import migrate_if_needed, pending_migration
 from server._setup.service_start import start_and_wait
@@ -89,6 +90,6 @@ def start(service: UserService, home: Path, definition: bytes, output: Output) -
     try:
         return start_and_wait(service, home, lambda: service.install(definition))
     except CommandFailed as error:
-        if error.code != "service_manager_failed":
+        if error.code != ErrorCode.SERVICE_MANAGER_FAILED:
             error.fix += " The service keeps trying until you run `remit service stop`."
         raise

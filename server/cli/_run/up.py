@@ -16,6 +16,7 @@ from typing import IO, TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from _remit import platform
+from _remit.error_codes import ErrorCode
 from capabilities.errors import KeyFileError
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
@@ -295,7 +296,9 @@ class _UpCommand:
 
 def _check_decision_options(decision: str | None, *, new: bool) -> None:
     if decision and new:
-        raise CommandFailed("usage", "--access and --new-access cannot be combined.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--access and --new-access cannot be combined.", "Remove one.", ExitCode.USAGE
+        )
 
 
 def _record_start(config: Config, lock: IO[str], agent: str, options: list[str]) -> None:
@@ -348,7 +351,7 @@ def _check_ports(config: Config) -> None:
         section, setting = getattr(config.settings, name), f"[{name}] port in {config.home / 'remit.toml'}"
         if name == "http" or section.enabled:
             if section.port == 0 and name != "metrics":
-                raise CommandFailed("usage", "`remit up` needs fixed ports.", f"Set {setting}.", ExitCode.USAGE)
+                raise CommandFailed(ErrorCode.USAGE, "`remit up` needs fixed ports.", f"Set {setting}.", ExitCode.USAGE)
             bind_listener(section.host, section.port, setting).close()
     if (team := config.settings.team).is_shared:
         from server.cli._run.shared_server.saving import check_listen_address

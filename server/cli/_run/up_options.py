@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._access.limits import report_wider_access
 from server.cli._run.up_service import new_options_advice
 from server.cli.output import Output
@@ -34,7 +35,7 @@ class TokenOptions:
             given = [word for word in self.words if word.endswith(subject)]
             if len(given) > 1:
                 problem = f"{given[0]} and {given[1]} cannot be combined."
-                raise CommandFailed("usage", problem, "Remove one.", ExitCode.USAGE)
+                raise CommandFailed(ErrorCode.USAGE, problem, "Remove one.", ExitCode.USAGE)
 
     @property
     def words(self) -> list[str]:

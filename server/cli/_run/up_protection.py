@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from capabilities.keyfile import PUBLIC_MODE, replace_file
 from server.configuration._isolation import isolated_home
 from server.configuration.listeners import CONSOLE_NAME
@@ -27,7 +28,7 @@ def bypass_line(config: Config) -> str:
     by_tools = [code for code in codes if code in _bypasses.WITHOUT_SHELL]
     if codes and not by_tools:
         return "An agent with shell access can bypass Remit. Run `remit doctor --all`."
-    direct = [symptom for symptom in found if symptom.code == "direct_entry"]
+    direct = [symptom for symptom in found if symptom.code == ErrorCode.DIRECT_ENTRY]
     advice = f" {direct[0].detail}. {direct[0].fix}" if direct else " `remit doctor` shows how to close each way."
     return _bypasses.summarize(by_tools) + advice * bool(codes)
 

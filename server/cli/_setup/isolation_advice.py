@@ -6,6 +6,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from server.configuration.loader import Config, load_config
 from server.doctor.report import CheckResult, DoctorReport
 
@@ -15,7 +16,7 @@ def with_isolation_steps(report: DoctorReport, home: Path) -> DoctorReport:
 
     def advised(checked: CheckResult) -> CheckResult:
         symptom = checked.symptom
-        if symptom.code != "credentials_readable" or "--isolated" not in symptom.fix:
+        if symptom.code != ErrorCode.CREDENTIALS_READABLE or "--isolated" not in symptom.fix:
             return checked
         fix = " ".join([*_steps_before_isolating(load_config(home)), symptom.fix])
         return replace(checked, symptom=replace(symptom, fix=fix))

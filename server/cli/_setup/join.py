@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from _remit.platform import POSIX
 from server._clients.config import McpHost, format_configuration, stdio_configuration
 from server.cli.options import JsonOption
@@ -53,7 +54,9 @@ def join(
     from server.wrapping._join import is_invitation_refused, sign_in_to_remit
 
     if install_in and not install:
-        raise CommandFailed("usage", "--install-in and --no-install cannot be combined.", "Remove one.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--install-in and --no-install cannot be combined.", "Remove one.", ExitCode.USAGE
+        )
     url, invitation = _parse_link(link)
     network = _network_settings(ca, proxy)
     target = (install_in or client_files.config_file_of(host)) if install else None
@@ -66,7 +69,7 @@ def join(
             f"{origin_of(url)} in place of the link. Otherwise, ask your administrator for a new invitation."
         )
         message = "This invitation was already used, has expired or was not copied completely."
-        raise CommandFailed("invitation_expired", message, fix, ExitCode.AUTH)
+        raise CommandFailed(ErrorCode.INVITATION_EXPIRED, message, fix, ExitCode.AUTH)
     if install_in or not install:
         again.append("--no-install")  # the entry stays the same
 
@@ -101,7 +104,9 @@ def _parse_link(link: str) -> tuple[str, str]:
         address = f"https://{address}"
     if not is_safe_url(address):
         fix = "Pass your invitation link, or the server's URL, such as https://remit.example.org."
-        raise CommandFailed("usage", "The URL must use HTTPS, without a query or password.", fix, ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "The URL must use HTTPS, without a query or password.", fix, ExitCode.USAGE
+        )
     parts = urlsplit(address)
     origin = f"{parts.scheme}://{parts.netloc.lower().removesuffix(':443')}"
     path = parts.path.rstrip("/")
@@ -111,7 +116,7 @@ def _parse_link(link: str) -> tuple[str, str]:
         return origin + (path or "/mcp"), ""
     if not re.fullmatch(r"[\w-]+", secret, re.ASCII):
         fix = "Copy the whole link, including the part after #, and put it in quotes."
-        raise CommandFailed("usage", "The invitation link is incomplete.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The invitation link is incomplete.", fix, ExitCode.USAGE)
     return f"{origin}/mcp", secret
 
 
@@ -126,7 +131,7 @@ def _network_settings(ca: Path | None, proxy: str | None) -> NetworkSettings:
         problem, fix = f"Cannot read a certificate from {ca_file}.", "Pass a PEM file to --ca."
     except ValueError:
         problem, fix = "The proxy URL is invalid.", "Use --proxy http://HOST:PORT."
-    raise CommandFailed("usage", problem, fix, ExitCode.USAGE)
+    raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)
 
 
 def _sign_in_file(url: str, host: McpHost) -> Path:
@@ -148,5 +153,5 @@ def _agent_of(token: str) -> str:
     try:
         subject = jwt.decode(token, options={"verify_signature": False})["sub"]
     except (jwt.InvalidTokenError, KeyError):
-        raise CommandFailed("not_authenticated", "That server is not Remit.", "Check the URL.") from None
+        raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, "That server is not Remit.", "Check the URL.") from None
     return escape_invisible(str(subject).removeprefix("agent:"))

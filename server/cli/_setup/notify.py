@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
@@ -45,7 +46,7 @@ def send_test(
         names = alerted if name is None else (name,)
         if not names:
             fix = 'Set [alerts] notify = ["LIST"] in remit.toml, where LIST names a [notify.LIST] section.'
-            raise CommandFailed("usage", "No notification list receives alerts.", fix, ExitCode.USAGE)
+            raise CommandFailed(ErrorCode.USAGE, "No notification list receives alerts.", fix, ExitCode.USAGE)
         if failed := [(each, code) for each in names if (code := await _send_test_alert(at, each))]:
             message = " ".join(f'The test message to list "{each}" failed: {code}.' for each, code in failed)
             fix = " ".join(_FIXES.get(code, _OTHERWISE).format(name=each) for each, code in failed)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server._clients.profiles import other_clients_hint
 from server.cli._setup.new_home import warn_if_in_checkout
 from server.cli.options import HomeOption, JsonOption
@@ -116,7 +117,7 @@ def init(
         raise CommandFailed("invalid_name", "The --tenant, --operator or --site name is invalid.", fix, ExitCode.USAGE)
     if wordpress is None and (user or password_file or site or proxy or ca or read_drafts):
         message = "--user, --password-file, --site, --proxy, --ca and --read-drafts describe a WordPress site."
-        raise CommandFailed("usage", message, "Add --wordpress URL.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, message, "Add --wordpress URL.", ExitCode.USAGE)
     options = SiteOptions(
         github=github,
         github_token_file=github_token_file,
@@ -141,7 +142,9 @@ def init(
             options=options,
         )
     elif options != SiteOptions():
-        raise CommandFailed("usage", "These options need a WordPress site.", "Add --wordpress URL.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "These options need a WordPress site.", "Add --wordpress URL.", ExitCode.USAGE
+        )
     if request and not (intent or settings) and (find_home(home) / CONFIG_NAME).exists():
         _update_home(home, tenant, operator, request, Output(as_json))
     else:
@@ -252,7 +255,9 @@ def _intent_section(file: Path | None, settings: list[str]) -> str:
     """Validate the intent's file and settings, and return the lines of remit.toml that enable it."""
     if file is None:
         if settings:
-            raise CommandFailed("usage", "--set gives the settings of an intent.", "Add --intent FILE.", ExitCode.USAGE)
+            raise CommandFailed(
+                ErrorCode.USAGE, "--set gives the settings of an intent.", "Add --intent FILE.", ExitCode.USAGE
+            )
         return ""
     from server.wrapping._install import intent_section
 
@@ -324,7 +329,7 @@ def upgrade(
     if not check:
         fix = "Install the new release in a separate environment, then run `remit upgrade --check` from it."
         raise CommandFailed(
-            "usage", "This command only checks an upgrade; it does not install one.", fix, ExitCode.USAGE
+            ErrorCode.USAGE, "This command only checks an upgrade; it does not install one.", fix, ExitCode.USAGE
         )
     found = asyncio.run(check_upgrade(load_config(home)))
     rows = [

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.wordpress_plugin._archive import write_archive
 from server._setup.init_home import WordPressAccount
@@ -73,7 +74,7 @@ def connect_to_home(config: Config, request: SiteRequest, output: Output) -> Sit
     """Add the site to an existing home, or examine a configured site again. Raises CommandFailed."""
     if request.network not in (DIRECT, config.network()):
         problem = "--proxy and --ca would affect every system of this existing home."
-        raise CommandFailed("usage", problem, "Set them under [network] in remit.toml.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, problem, "Set them under [network] in remit.toml.", ExitCode.USAGE)
     url = wordpress_setup.locate_site(request.url, config.network())
     name = _site_name(config.settings, request.name, url)
     request = replace(request, url=url, name=name, network=config.network())

@@ -13,6 +13,7 @@ import typer
 from pydantic import ValidationError
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from server._setup.init_home import WordPressAccount
 from server._setup.site_changes import TableChange
 from server.cli.output import Output
@@ -154,4 +155,4 @@ def _read_token(system: str, file: Path | None, can_ask: bool) -> str:
 
 
 def _usage(problem: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", problem, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)

@@ -13,6 +13,7 @@ from typing import Final
 import typer
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from adapters.wordpress import WordPressSite
 from adapters.wordpress.detection import DetectedSite, SiteNotFound, detect_site, locate_rest_api, site_url
@@ -26,7 +27,6 @@ from server.configuration.loader import SECRET_BYTES_MAX, Config
 from server.exits import CommandFailed, ExitCode
 
 TRIES_MAX: Final = 3
-_AUTHOR: Final = "cannot_see_others"
 _APPLICATION_PASSWORD: Final = re.compile(r"[A-Za-z0-9]{24}")
 _UNREACHABLE: Final = "The connection failed. Check the URL. If this network requires a proxy, add --proxy URL."
 _NOT_FOUND: Final = {
@@ -53,11 +53,11 @@ def network_from_options(proxy: str | None, ca: Path | None) -> NetworkSettings:
         return NetworkSettings(proxy=Proxy.parse(proxy) if proxy else None, ca_file=ca_file)
     except OSError:
         raise CommandFailed(
-            "usage", f"Cannot load certificates from {ca}.", "Use a PEM file.", ExitCode.USAGE
+            ErrorCode.USAGE, f"Cannot load certificates from {ca}.", "Use a PEM file.", ExitCode.USAGE
         ) from None
     except ValueError:
         raise CommandFailed(
-            "usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
+            ErrorCode.USAGE, "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", ExitCode.USAGE
         ) from None
 
 
@@ -73,7 +73,7 @@ def tested_account(
     if not (user and password_file) and not can_ask(output):
         fix = "Add --user NAME and --password-file FILE, or --password-file - to read the password from stdin."
         raise CommandFailed(
-            "usage", "The WordPress account is missing, and there is no terminal to ask.", fix, ExitCode.USAGE
+            ErrorCode.USAGE, "The WordPress account is missing, and there is no terminal to ask.", fix, ExitCode.USAGE
         )
     url = locate_site(pasted, network)
     create = f"Create an application password at {url}/wp-admin/authorize-application.php?app_name=Remit"
@@ -84,7 +84,10 @@ def tested_account(
         login = (user or typer.prompt("WordPress user name")).strip()
         password = _read_password(password_file)
         found = asyncio.run(_probe_site(url, login, password, network))
-        problem = next((each for each in found if each.severity is Severity.PROBLEM and each.code != _AUTHOR), None)
+        problem = next(
+            (each for each in found if each.severity is Severity.PROBLEM and each.code != ErrorCode.CANNOT_SEE_OTHERS),
+            None,
+        )
         if problem is None:
             break
         if not tries_left:
@@ -94,7 +97,7 @@ def tested_account(
     notes = tuple(f"{each.severity.capitalize()}: {each.detail}. {each.fix}".rstrip() for each in obstacles)
     for note in notes:
         output.note(note)
-    if is_author := any(each.code == _AUTHOR for each in found):
+    if is_author := any(each.code == ErrorCode.CANNOT_SEE_OTHERS for each in found):
         output.note(f'Warning: "{login}" can work only on its own posts. Pages and other posts need the Editor role.')
     site = asyncio.run(detect_site(url, login, password, network))
     return WordPressAccount(
@@ -136,7 +139,9 @@ def _tested_site(config: Config, name: str, url: str) -> DetectedSite:
     network = config.network()
     password = config.site_password(name).value
     for symptom in asyncio.run(_probe_site(url, site.user, password, network)):
-        if symptom.severity is Severity.PROBLEM and not (symptom.code == _AUTHOR and site.own_posts_only):
+        if symptom.severity is Severity.PROBLEM and not (
+            symptom.code == ErrorCode.CANNOT_SEE_OTHERS and site.own_posts_only
+        ):
             problem = f'Remit cannot publish at {url} as "{site.user}": {symptom.detail}.'
             raise CommandFailed(symptom.code, problem, f"Nothing was changed. {symptom.fix}")
     return asyncio.run(detect_site(url, site.user, password, network))
@@ -158,9 +163,9 @@ def locate_site(pasted: str, network: NetworkSettings) -> str:
         return asyncio.run(locate_rest_api(site_url(pasted), network))
     except ValueError:
         fix = "Use the site's address without a user name or password, for example https://blog.example.org."
-        raise CommandFailed("usage", "--wordpress is not a valid URL.", fix, ExitCode.USAGE) from None
+        raise CommandFailed(ErrorCode.USAGE, "--wordpress is not a valid URL.", fix, ExitCode.USAGE) from None
     except SiteNotFound as error:
-        if error.code == "other_host":
+        if error.code == ErrorCode.OTHER_HOST:
             fix = f"If that is your site, run this command again with --wordpress {error.url}"
             raise CommandFailed(error.code, f"The site redirects to another host, {error.url}.", fix) from None
         fix = _NOT_FOUND.get(error.code) or explain_transport_error(error.code).replace(
@@ -188,7 +193,7 @@ def _read_password(file: Path | None) -> str:
 async def _probe_site(url: str, user: str, password: str, network: NetworkSettings) -> tuple[Symptom, ...]:
     async with aclosing(WordPressSite(url, user, password, Bounds(), network=network)) as site:
         found = await site.probe()
-    if [each.code for each in found] != [_AUTHOR]:
+    if [each.code for each in found] != [ErrorCode.CANNOT_SEE_OTHERS]:
         return found
     # The host is tested only once the account is accepted.
     async with aclosing(WordPressSite(url, user, password, Bounds(), own_posts_only=True, network=network)) as site:
@@ -197,7 +202,7 @@ async def _probe_site(url: str, user: str, password: str, network: NetworkSettin
 
 def _setup_failure(problem: Symptom, user: str, password: str, create: str) -> CommandFailed:
     """Reword a finding of `remit doctor`, whose advice refers to a remit.toml that does not exist yet."""
-    if problem.code != "not_authorised":
+    if problem.code != ErrorCode.NOT_AUTHORISED:
         cause = "" if problem.code.startswith("cannot_") else f": {problem.detail}"
         fix = problem.fix.replace("url in remit.toml", "--wordpress")
         return CommandFailed(problem.code, f'Remit cannot publish as "{user}"{cause}.', fix)

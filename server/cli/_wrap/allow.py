@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from server._clients.files import config_file_of
 from server._clients.servers import ClientEntry, ClientFile
 from server.cli._questions import confirm
@@ -34,7 +35,7 @@ def offer_allowance(
         add_settings(home, [setting])
     except expected_errors() as error:
         failure = as_failure(error)
-        if failure.code == "interrupted":
+        if failure.code == ErrorCode.INTERRUPTED:
             raise
         return False, [f"The client may ask before each call, in addition to Remit. {failure.message} {failure.fix}"]
     return True, [f"Allowed Remit's tools in {setting.file}. `remit unwrap` takes that back."]

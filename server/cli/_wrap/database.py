@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters._database.settings import Settings
 from adapters._database.setup import preparation
 from adapters._database.setup.plan import Plan, Request, Setup, SetupError
@@ -131,7 +132,7 @@ def _explaining_failure() -> Iterator[None]:
     try:
         yield
     except SetupError as error:
-        exit_code = ExitCode.USAGE if error.code in ("usage", "invalid_url") else ExitCode.FAILED
+        exit_code = ExitCode.USAGE if error.code in (ErrorCode.USAGE, ErrorCode.INVALID_URL) else ExitCode.FAILED
         raise CommandFailed(error.code, error.message, error.fix, exit_code) from None
 
 

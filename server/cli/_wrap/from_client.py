@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server._clients.config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
 from server._clients.edits import AddedSetting
@@ -227,7 +228,7 @@ def _check_client(file: ClientFile, home: Path) -> None:
     if ours and not any(_leads_to(entry, home) for entry in ours):
         fix = "Name its home with --home DIR, or remove that entry."
         problem = f'The entry "{ours[0].name}" in {file.path} does not lead to the home {home}.'
-        raise CommandFailed("conflict", problem, fix)
+        raise CommandFailed(ErrorCode.CONFLICT, problem, fix)
 
 
 def _gateway(home: Path) -> GatewayConnection:
@@ -279,7 +280,7 @@ class _Mover:
         try:
             confirm_servers([each.overview_row() for each in batch], change_entry)
         except CommandFailed as error:
-            if error.code != "usage":
+            if error.code != ErrorCode.USAGE:
                 raise
             unanswered = [each.entry for each in batch if each.draft or each.given_up or each.status == "waiting"]
             batch[:] = [_failure(each.entry, error) if each.entry in unanswered else each for each in batch]
@@ -389,7 +390,7 @@ def _indented(losses: Sequence[str]) -> str:
 def _failure(entry: ClientEntry, error: BaseException) -> _Result:
     """Return the result of an entry that stays. An interruption ends the whole command."""
     failure = as_failure(error)
-    if failure.code == "interrupted":
+    if failure.code == ErrorCode.INTERRUPTED:
         raise error
     return _Result(entry, "failed", f"{failure.message} {failure.fix}".strip())
 
@@ -418,7 +419,7 @@ def _check_modes_are_strict_enough(
         )
         command = " ".join(["remit wrap", name, *(f"--{mode} {tool}" for tool, mode in needed.items())])
         fix = f"Restrict them for every client with `{command}`, or lift the restriction. Then run this again."
-        raise CommandFailed("conflict", problem, with_home(fix, config.home))
+        raise CommandFailed(ErrorCode.CONFLICT, problem, with_home(fix, config.home))
 
 
 def _check_scopes(config: Config, name: str, server: ClientServer) -> None:
@@ -430,7 +431,7 @@ def _check_scopes(config: Config, name: str, server: ClientServer) -> None:
         if not granted or not granted <= server.sign_in.scopes:
             problem = f"This server is already wrapped as {name}, with a sign-in that is not limited to its scopes."
             fix = f"Sign in again with `{server.sign_in.command(name)}`. Then run this again."
-            raise CommandFailed("conflict", problem, with_home(fix, config.home))
+            raise CommandFailed(ErrorCode.CONFLICT, problem, with_home(fix, config.home))
 
 
 def _already_wrapped(config: Config, server: ClientServer) -> str | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+from _remit.error_codes import ErrorCode
 from server._clients.profiles import other_clients_hint
 from server.cli._questions import confirm
 from server.cli.errors import as_failure, expected_errors
@@ -24,7 +25,7 @@ def offer_start_at_login(home: Path | None, output: Output, *, yes: bool) -> boo
         service.install(home=home)
     except expected_errors() as error:
         failure = as_failure(error)
-        if failure.code == "interrupted":
+        if failure.code == ErrorCode.INTERRUPTED:
             raise
         output.note(with_home(f"The service is not running. {failure.message} {failure.fix}", home))
         return False

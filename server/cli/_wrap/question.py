@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from server.authoring.workspace import usage_error
 from server.cli._wrap.draft import ServerDraft
 from server.cli._wrap.overview import ServerRow, say, show_details, show_overview
@@ -51,7 +52,7 @@ def confirm_servers(given: Sequence[ServerRow], change_entry: ChangeEntry | None
         try:
             _follow(verb, names, rows, change_entry)
         except CommandFailed as error:
-            if error.code != "usage":
+            if error.code != ErrorCode.USAGE:
                 raise
             say(f"{error.message} {error.fix}")
 

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server.exits import CommandFailed, ExitCode
 from server.intents._wrapped.file import INSTRUCTIONS_CHARS_MAX
@@ -74,7 +75,7 @@ def read_answer(question: str) -> str:
     if not typed:
         print(file=sys.stderr)
         fix = "Nothing was written. Run this in a terminal, or add --yes to take the suggestions."
-        raise CommandFailed("usage", "The suggestions were not confirmed.", fix, ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "The suggestions were not confirmed.", fix, ExitCode.USAGE)
     return typed.strip()
 
 

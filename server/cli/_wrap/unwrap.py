@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server.cli._questions import confirm
 from server.cli.options import HomeOption, JsonOption, OperatorOption, with_installation
@@ -46,7 +47,7 @@ def unwrap(
     from server.configuration.loader import load_config
 
     if everything == bool(name):
-        raise CommandFailed("usage", "Name the servers, or use --all.", "Use one of the two.", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, "Name the servers, or use --all.", "Use one of the two.", ExitCode.USAGE)
     config = load_config(home)
     record = MovedEntries.of(config.home)
     chosen = _chosen_servers(config, record, name or ())

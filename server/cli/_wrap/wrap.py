@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._setup.first_operator import FirstOperatorOption, choose_first_operator
 from server.cli._setup.new_home import home_for_wrap
 from server.cli._wrap.help import CONNECTOR_OPTIONS, WrapCommand
@@ -574,7 +575,7 @@ def _load_tool_source(
                     server.url, server.bearer_env, server.header_env, network, server.query_env
                 )
         except CommandFailed as error:
-            if has_key or error.code != "not_authenticated":
+            if has_key or error.code != ErrorCode.NOT_AUTHENTICATED:
                 raise
         options = {**earlier_scope(config, name, server.url), **(server.sign_in_options or {})}
         return _mcp_source.source_from_sign_in(

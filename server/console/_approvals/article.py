@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.ports._site_parts import MEDIA
 from server._approvals.approvals import RequestScreen
 from server._approvals.diff import collapse_whitespace
@@ -100,7 +101,7 @@ def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | Non
     if isinstance(shown, PlanApprovalScreen):
         texts = {str(position): edit.text for position, edit in shown.post_edits().items() if edit.text}
         if call not in texts:
-            raise CommandFailed("artifact_missing", "This call has no article.")
+            raise CommandFailed(ErrorCode.ARTIFACT_MISSING, "This call has no article.")
         return FramedArticle(html=texts[call], pictures=_picture_urls(shown, texts[call], origins))
     # The page shows structured data in words, in a section of its own.
     html = without_plain_scripts(shown.proposed) if shown.search() else shown.proposed

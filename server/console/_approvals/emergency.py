@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.admin.operations import REASON_CHARS_MAX
@@ -42,11 +43,11 @@ async def prepare_emergency(visit: OperatorRequest, form: Mapping[str, str]) -> 
     root = shown.saga.root
     require(visit.at.config.settings, visit.operator, Action.APPROVE_IN_EMERGENCY, root)
     if visit.refusal(Action.APPROVE, root) not in OWN_CHANGE:
-        raise CommandFailed("usage", "You can approve this without emergency access.", "Reload the page.")
+        raise CommandFailed(ErrorCode.USAGE, "You can approve this without emergency access.", "Reload the page.")
     reason = escape_invisible(" ".join(form.get("reason", "").split()))  # as pages show it, so that it is signed so
     if not reason or len(reason) > REASON_CHARS_MAX:
         said = f"Nothing was approved. Give a reason of at most {REASON_CHARS_MAX} characters."
-        raise CommandFailed("usage", said, "", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, said, "", ExitCode.USAGE)
     if (form.get("approval"), form.get("hash")) != (shown.approval.approval_id, shown.approval.content_hash):
         raise CommandFailed("asked_anew", "A newer approval request replaced this one. Reload the page.")
     visit.session.emergency = (shown.approval.approval_id, reason)
@@ -93,7 +94,7 @@ async def review_emergency(visit: OperatorRequest, _: Mapping[str, str]) -> str:
     if found is None:
         raise CommandFailed("not_found", "This emergency approval does not exist, or was already reviewed.")
     if not found.can_review:
-        raise CommandFailed("role_missing", "A colleague who approves on this system must review it.")
+        raise CommandFailed(ErrorCode.ROLE_MISSING, "A colleague who approves on this system must review it.")
     emergency = found.approval
 
     def record_review(conn: Connection) -> None:

@@ -16,6 +16,7 @@ from typing import Final
 
 from starlette.responses import HTMLResponse, Response
 
+from _remit.error_codes import ErrorCode
 from execution.engine.gates import approval_subject
 from execution.store._commands import artifacts
 from execution.text.invisible_chars import escape_invisible
@@ -126,7 +127,7 @@ async def serve_picture(visit: OperatorRequest) -> Response:
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, digest)) if digest else None
     kind = image_type(found.content) if found is not None and found.content is not None else None
     if found is None or kind is None:
-        raise CommandFailed("artifact_missing", "This approval request has no such image.")
+        raise CommandFailed(ErrorCode.ARTIFACT_MISSING, "This approval request has no such image.")
     return Response(found.content, media_type=kind, headers=_BY_HASH if inline else None)
 
 

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
@@ -173,7 +174,7 @@ async def selected_views(
     """Return the commands that the inbox's form selects, in the order proposed."""
     selected = list(dict.fromkeys(name.partition("-")[2] for name in form if name.startswith(prefixes)))
     if not 1 <= len(selected) <= BATCH_MAX:
-        raise CommandFailed("usage", f"Select between 1 and {BATCH_MAX} proposals.", "", ExitCode.USAGE)
+        raise CommandFailed(ErrorCode.USAGE, f"Select between 1 and {BATCH_MAX} proposals.", "", ExitCode.USAGE)
     views = []
     for command_id in selected:
         view = await visit.at.status.view(command_id)

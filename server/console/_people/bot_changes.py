@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._client_keys import KEY_VARIABLE
 from execution.core._principals import PERSON
 from execution.store._commands.acts import OperatorAct
@@ -37,7 +38,7 @@ async def add(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> Pre
     """Raises CommandFailed."""
     fields = AccessFields.of_form(form)
     if not fields.systems:
-        raise CommandFailed("usage", "Choose at least one system.")
+        raise CommandFailed(ErrorCode.USAGE, "Choose at least one system.")
     owner = form.get("owner", "")
     allow_rules = bool(form.get("allow_rules"))
     options = fields.options_since(AccessFields())
@@ -117,7 +118,7 @@ async def set_webhook(visit: OperatorRequest, name: str, form: Mapping[str, str]
     bot = await bots.require_bot(visit.at, name)
     options = _webhook(form)
     if options is None:
-        raise CommandFailed("usage", "Enter the webhook's URL.")
+        raise CommandFailed(ErrorCode.USAGE, "Enter the webhook's URL.")
     webhook = webhooks.prepare_webhook(visit.at, agent_of(bot.decision), options)
     change = bots.BotChange(bot=bot, by=PERSON + visit.operator, acts=(), keys={}, webhook=webhook)
     effect = f"The outcomes of {name} go to {webhook.host}."
@@ -137,7 +138,7 @@ def _quotas(form: Mapping[str, str]) -> BotQuotas:
     for key, text in given.items():
         least = 0 if key == "upload_mib" else 1
         if not (text.isdecimal() and len(text) <= len(str(QUOTA_MAX)) and least <= int(text) <= QUOTA_MAX):
-            raise CommandFailed("usage", f"A bot's limits must be whole numbers from {least} to {QUOTA_MAX:,}.")
+            raise CommandFailed(ErrorCode.USAGE, f"A bot's limits must be whole numbers from {least} to {QUOTA_MAX:,}.")
     return BotQuotas(**{key: int(text) for key, text in given.items()})
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 
+from _remit.error_codes import ErrorCode
 from execution.store._commands.acts import OperatorAct
 from server._people.operator_config import is_writable
 from server._permissions.operators import operators_with_role
@@ -46,7 +47,7 @@ def management_obstacle(visit: OperatorRequest) -> CommandFailed | None:
     """Return why this session cannot change people and bots, if it cannot."""
     if OperatorVerb.PEOPLE_CHANGE not in visit.verbs:
         administrators = " or ".join(operators_with_role(visit.at.config.settings, OperatorRole.ISSUE))
-        return CommandFailed("role_missing", f"To change access, ask {administrators or 'an administrator'}.")
+        return CommandFailed(ErrorCode.ROLE_MISSING, f"To change access, ask {administrators or 'an administrator'}.")
     if not is_writable(visit.at.config.home):
         message = "This console cannot write remit.toml. Use `remit people` and `remit bot` on the server."
         return CommandFailed("config_not_writable", message)

@@ -16,6 +16,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import PREFIX
 from capabilities.keys import ACT_DOMAIN
@@ -84,7 +85,7 @@ class PeopleDrafts:
         prepare_change = _FORMS.get(form.get("verb", ""))
         name = form.get("subject", "").strip()
         if prepare_change is None or not name:
-            raise CommandFailed("usage", "The form lacks a name or an action.")
+            raise CommandFailed(ErrorCode.USAGE, "The form lacks a name or an action.")
         version = form.get("version") or access_version(visit.at, name)
         _require_unchanged(visit.at, name, version)
         try:
@@ -170,4 +171,4 @@ def _require_unchanged(at: Installation, name: str, version: str) -> None:
 
 
 def _invalid_configuration(error: ConfigError) -> CommandFailed:
-    return CommandFailed("usage", f"This change would make remit.toml invalid: {error.problem}.")
+    return CommandFailed(ErrorCode.USAGE, f"This change would make remit.toml invalid: {error.problem}.")

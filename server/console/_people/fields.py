@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from capabilities._access_limits import AccessLimits
 from server._access.limit_options import NEVER, LimitOptions
 from server.configuration.roles import OperatorRole
@@ -48,11 +49,11 @@ class AccessFields:
             last_day=form.get("last_day", "").strip(),
         )
         if fields.writes not in ("all", "tables", "none"):
-            raise CommandFailed("usage", "Choose what agents may change.")
+            raise CommandFailed(ErrorCode.USAGE, "Choose what agents may change.")
         if fields.writes == "tables" and not fields.tables:
-            raise CommandFailed("usage", "Name at least one table.")
+            raise CommandFailed(ErrorCode.USAGE, "Name at least one table.")
         if fields.systems and fields.has_all_systems:
-            raise CommandFailed("usage", 'Choose either "All systems" or single systems.')
+            raise CommandFailed(ErrorCode.USAGE, 'Choose either "All systems" or single systems.')
         return fields
 
     @classmethod
@@ -79,7 +80,7 @@ class AccessFields:
     def require_systems(self) -> None:
         """An empty choice must not mean all systems, as it does on the command line. Raises CommandFailed."""
         if not (self.systems or self.has_all_systems):
-            raise CommandFailed("usage", "Choose at least one system.")
+            raise CommandFailed(ErrorCode.USAGE, "Choose at least one system.")
 
     def options_since(self, before: AccessFields) -> LimitOptions:
         """Return the options that turn the earlier limits into these."""

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from execution.store._commands.acts import OperatorAct
 from execution.text.timestamps import format_timestamp
@@ -49,9 +50,11 @@ async def invite(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> 
     fields = AccessFields.of_form(form)
     fields.require_systems()
     if not fields.roles:
-        raise CommandFailed("usage", "Choose at least one thing that they may do.")
+        raise CommandFailed(ErrorCode.USAGE, "Choose at least one thing that they may do.")
     if fields.writes != "all" and OperatorRole.USE not in fields.roles:
-        raise CommandFailed("usage", "A limit on changes applies to their own agents, and not to what they approve.")
+        raise CommandFailed(
+            ErrorCode.USAGE, "A limit on changes applies to their own agents, and not to what they approve."
+        )
     roles = [role.value for role in ROLE_LABELS if role in fields.roles]
     terms = InvitationTerms(roles, fields.systems, (), fields.has_all_systems, fields.options_since(AccessFields()))
     section = terms.section(visit.at, name, {})
@@ -79,7 +82,7 @@ async def confirm(visit: OperatorRequest, name: str, form: Mapping[str, str]) ->
     invitation, passkey = await invitations.check_code(visit.at, name, form.get("code", ""))
     section = invitation.section
     if section is None:
-        raise CommandFailed("usage", "Another passkey for an existing person is confirmed on the server.")
+        raise CommandFailed(ErrorCode.USAGE, "Another passkey for an existing person is confirmed on the server.")
 
     async def apply(at: Installation, _: Sequence[OperatorAct]) -> Outcome:
         await invitations.confirm_invitation(at, name, passkey.code, by=PERSON + visit.operator)
@@ -120,7 +123,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
             systems = systems_key(visit.at.config.settings, new.systems)
     keys = limit_keys(visit.at, name, new.options_since(old), systems)
     if not roles and not keys and systems is None:
-        raise CommandFailed("usage", "Nothing differs from their current access.")
+        raise CommandFailed(ErrorCode.USAGE, "Nothing differs from their current access.")
     after = change_access(visit.at.config.home, name, roles, systems, keys, dry_run=True).model_dump(mode="json")
     role_gains = {f"the {role} role": f"the right to {label}" for role, label in ROLE_LABELS.items()}
     gains = [role_gains.get(each, each) for each in person_gains(before.model_dump(mode="json"), after)]
@@ -213,7 +216,9 @@ async def _apply_access(
 
 def _refuse_own_gain(visit: OperatorRequest, name: str) -> None:
     if name == visit.operator:
-        raise CommandFailed("role_missing", "You cannot widen your own access here.", "Ask another administrator.")
+        raise CommandFailed(
+            ErrorCode.ROLE_MISSING, "You cannot widen your own access here.", "Ask another administrator."
+        )
 
 
 async def _signed_access_notes(at: Installation, name: str) -> list[str]:

@@ -16,6 +16,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import Passkey, registered_passkey
 from execution.core._principals import PERSON
@@ -58,7 +59,9 @@ async def enroll(visit: OperatorRequest, form: Mapping[str, str]) -> str:
         raise CommandFailed("invitation_needed", "You need an invitation to add a passkey here.")
     signer = known_operators(config.settings)[PERSON + name]
     if not signer.has_signed(ENROLL_DOMAIN + registration.encode(), form.get("signature", "")):
-        raise CommandFailed("bad_signature", "The passkey was not added: the request was not signed with your key.")
+        raise CommandFailed(
+            ErrorCode.BAD_SIGNATURE, "The passkey was not added: the request was not signed with your key."
+        )
     passkey = _verify_registration(registration, visit.session.csrf, visit.request)
     await asyncio.to_thread(add_passkey, config.home, name, passkey, format_timestamp(visit.now_ms), by=PERSON + name)
     log.info("%s added passkey %s", name, passkey.code)

@@ -13,6 +13,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
+from _remit.error_codes import ErrorCode
 from adapters._openid import GOOGLE, OpenIdProvider, ProviderError, printable
 from capabilities._passkeys import registered_passkey
 from capabilities.errors import KeyFileError
@@ -100,7 +101,7 @@ class SsoPages:
         """Accept a person's signed request to link an account. A session alone is not enough."""
         signer = known_operators(visit.at.config.settings)[PERSON + visit.operator]
         if not signer.has_signed(visit.session.link_statement, form.get("signature", "")):
-            raise CommandFailed("bad_signature", "Nothing was linked: the request was not signed by you.")
+            raise CommandFailed(ErrorCode.BAD_SIGNATURE, "Nothing was linked: the request was not signed by you.")
         visit.session.may_link = True
         return "/passkeys/link"
 
@@ -249,4 +250,6 @@ def _logged_refusal(error: Exception) -> CommandFailed:
     if isinstance(error, ProviderError):
         fix = "Try again, or log in with your passkey."
         return CommandFailed("sso_provider_failed", f"The provider did not confirm your sign-in: {error}.", fix)
-    return CommandFailed("unavailable", "Single sign-on is unavailable.", "Ask an administrator to run `remit doctor`.")
+    return CommandFailed(
+        ErrorCode.UNAVAILABLE, "Single sign-on is unavailable.", "Ask an administrator to run `remit doctor`."
+    )

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._connector import Connector, Followed
 from execution.api._excerpts import excerpt
 from execution.api.clients import Clients, Connectable
@@ -98,7 +99,9 @@ class ConnectorClients(Clients):
 
     def _failure(self, place: str, error: Unprepared) -> ConnectorFinding:
         secrets = secrets_of(self._places[place].settings)
-        finding = ConnectorFinding(BUSY if error.code == "timeout" else error.code, excerpt(error.message, secrets))
+        finding = ConnectorFinding(
+            BUSY if error.code == ErrorCode.TIMEOUT else error.code, excerpt(error.message, secrets)
+        )
         if not isinstance(error, Unavailable):
             return finding
         return replace(finding, cause=excerpt(error.cause, secrets), fix=excerpt(error.fix, secrets))

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._connector import Call, Read, with_setup_name
 from execution.api._excerpts import excerpt
 from execution.api.model import Unavailable
@@ -40,7 +41,7 @@ async def _run_read(
 ) -> Mapping[str, Any]:
     """The place and the arguments are checked again, because anyone who can write to the journal can request a read."""
     if request.place not in places:
-        raise ReadFailed("tool_turned_off", "This tool is not available in that place.")
+        raise ReadFailed(ErrorCode.TOOL_TURNED_OFF, "This tool is not available in that place.")
     try:
         args = model.parse(request.arguments)
     except ValueError:
@@ -49,7 +50,7 @@ async def _run_read(
     try:
         client = await ports.intents[f"propose_{system}"].client(request.place)
     except UserCodeError:
-        raise ReadFailed("secret_unreadable", "An operator must run `remit doctor`.") from None
+        raise ReadFailed(ErrorCode.SECRET_UNREADABLE, "An operator must run `remit doctor`.") from None
     call = Call(
         args=args,
         client=client,
@@ -78,7 +79,7 @@ async def _run_read(
 def _unavailable(system: str, error: Unprepared, secrets: Collection[str]) -> ReadFailed:
     if not isinstance(error, Unavailable) or error.code == BUSY:
         advice = f"{system} is not available now. Try again. If that lasts, an operator must run `remit doctor`."
-        return ReadFailed("unavailable", advice, retryable=True, retry_after_s=error.retry_after_s)
+        return ReadFailed(ErrorCode.UNAVAILABLE, advice, retryable=True, retry_after_s=error.retry_after_s)
     general = Condition.from_code(system, error.code, 0)
     condition = replace(general, cause=error.cause, fix=with_system_name(error.fix, system) or general.fix)
     advice = excerpt(f"Tell the user: {condition.headline} {condition.advice}", secrets)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._undo import outlook_of
 from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
@@ -119,7 +120,7 @@ class PairInverse:
     def variables(self, index: int, ctx: DeclaredContext) -> Scope:
         """Return what the templates of a call get. Raises Unprepared."""
         assert isinstance(ctx, UndoContext)
-        state = require_value(self.state(ctx.args, ctx.before), "artifact_missing")
+        state = require_value(self.state(ctx.args, ctx.before), ErrorCode.ARTIFACT_MISSING)
         arguments = plan_restore(state).arguments if index == _OWN_TOOL else state.call.arguments
         return {"args": arguments, "before": state.item}
 

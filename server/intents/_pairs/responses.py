@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream.error_shapes import looks_like_error
 from adapters.upstream.responses import CallResponse, parse_json
 from server.intents._pairs.call import PairedCall
@@ -62,7 +63,7 @@ def find_object(call: PairedCall, response: CallResponse) -> Found:
     scope = response.add_to_template_scope({"args": call.arguments})
     if _is_absent(call, response, scope):
         return Found(None, name_of(call, None))
-    if response.is_error or response.problem == "unreadable_answer":
+    if response.is_error or response.problem == ErrorCode.UNREADABLE_ANSWER:
         raise ReadFailed
     if pair.error and condition_holds(pair.error, scope):
         raise ReadFailed

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from _remit.progress import report_progress
 from adapters.upstream.responses import CallResponse
 from execution.api.redaction import mask_secrets, secrets_of
@@ -27,7 +28,7 @@ from server.intents.declared.expressions import BadValue, split_template
 from server.intents.declared.models import settings_scope
 from server.intents.declared.operations import DeclaredContext
 
-NOT_READABLE: Final = "object_not_readable"
+NOT_READABLE: Final = ErrorCode.OBJECT_NOT_READABLE
 PLANNED: Final = "planned"
 """At a call's turn in a plan, the name of the result that the plan's page showed."""
 READ_PAUSES_S: Final = (0.5, 1.0, 2.0, 4.0, 8.0, 8.0, 8.0, 8.0, 8.0, 8.0)
@@ -94,7 +95,7 @@ class PairWatch:
                 request, scope, read_only=read.read_only_hint, reviewed_schema=read.input_schema.document
             )
         except Unprepared as error:
-            if error.code == "answer_too_large":
+            if error.code == ErrorCode.ANSWER_TOO_LARGE:
                 raise NotShown(TOO_LARGE_TO_READ) from None
             raise
         if response.is_rate_limited or response.status in (401, 408) or (response.status or 0) >= 500:

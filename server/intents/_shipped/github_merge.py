@@ -7,6 +7,7 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, Field
 
+from _remit.error_codes import ErrorCode
 from adapters.github._changes import COMPARED_FILES_MAX, RepositoryChanges, known
 from execution.api._change_results import LISTED_CHANGES_MAX
 from execution.api.model import Check, Conflict, Context, Intent, Result, Step
@@ -102,7 +103,7 @@ def intent(config: Config) -> Intent:
         messages={"not_mergeable": "GitHub refused the merge, for example for a conflict, a rule or a new commit."},
         checks=[
             Check(_PULL, _read_pull_request, message=not_mergeable),
-            Check("current_value_changed", _compare_files, message="The diff changed after it was shown."),
+            Check(ErrorCode.CURRENT_VALUE_CHANGED, _compare_files, message="The diff changed after it was shown."),
         ],
         steps=[Step("merge", prepare=_merge, lookup=_find_merge, system="github", summary="merge the approved head")],
     )

@@ -10,6 +10,7 @@ from typing import Annotated, Final, Self
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
 
+from _remit.error_codes import ErrorCode
 from adapters.github._changes import RepositoryChanges, known
 from adapters.github.git_objects import FILE_MODE, TreeEntry, blob_sha, parent_folders
 from adapters.github.markers import marker_comment
@@ -31,7 +32,6 @@ from server.intents._shipped.github import (
     show_files,
 )
 
-_CHANGED: Final = "current_value_changed"
 _FILES_FIELD: Final = "remit_files"
 """The digest of the files that the diff was made against."""
 _EDITABLE_MODES: Final = (FILE_MODE, "100755")
@@ -125,8 +125,8 @@ async def _store_tree(ctx: Call) -> Prepared:
     """The base branch may have moved on, but the commit that becomes the parent must have the files that were shown."""
     parent = await ctx.client.base_head()
     entries = await ctx.client.entries(parent, ctx.args.paths)
-    if _files_digest(ctx, entries) != ctx.results[_CHANGED].data[_FILES_FIELD]:
-        raise Rejected(_CHANGED)
+    if _files_digest(ctx, entries) != ctx.results[ErrorCode.CURRENT_VALUE_CHANGED].data[_FILES_FIELD]:
+        raise Rejected(ErrorCode.CURRENT_VALUE_CHANGED)
     files = []
     for file in ctx.args.files:
         value = {"sha": None} if file.delete else {"content": file.content}
@@ -228,7 +228,12 @@ def intent(config: Config) -> Intent:
         checks=[
             Check("branch_exists", _is_branch_new, message="The branch exists. Choose another name.", until="tree"),
             Check("path_not_usable", _are_paths_usable, message=unusable, until="tree"),
-            Check(_CHANGED, _compare_files, message="A file changed after the diff was made.", until="tree"),
+            Check(
+                ErrorCode.CURRENT_VALUE_CHANGED,
+                _compare_files,
+                message="A file changed after the diff was made.",
+                until="tree",
+            ),
         ],
         steps=[
             step("tree", prepare=_store_tree, harmless=True, summary="store the files"),

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import BaseModel
 
+from _remit.error_codes import ErrorCode
 from execution import catalog
 from execution.api._titles import tool_title
 from execution.api._undo import with_undo
@@ -47,7 +48,7 @@ from server.intents.declared.validation import validate_declaration
 if TYPE_CHECKING:
     from server.intents._pairs.table import PairTable
 
-TURNED_OFF: Final = "tool_turned_off"
+TURNED_OFF: Final = ErrorCode.TOOL_TURNED_OFF
 _TURNED_OFF_MESSAGE: Final = "An operator turned this tool off, or it is not allowed in this place."
 
 

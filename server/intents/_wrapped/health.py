@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.outcomes import Unprepared
 from server.intents._wrapped.file import WrappedTool
 from server.intents.declared._schema_changes import keeps_arguments
@@ -16,7 +17,7 @@ from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnection, Sy
 if TYPE_CHECKING:
     from mcp_types import Tool
 
-SECRET_UNREADABLE: Final = "secret_unreadable"  # noqa: S105 (an error code)
+SECRET_UNREADABLE: Final = ErrorCode.SECRET_UNREADABLE
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream.calls import SCOPE_NEEDED
 from adapters.upstream.error_shapes import is_error_document
 from execution.api.redaction import secrets_of
@@ -19,7 +20,11 @@ from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import settings_scope
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections, query_timeout_s
 
-_NOT_STARTING: Final = ("connect_server_exited", "connect_folder_missing", "connect_program_missing")
+_NOT_STARTING: Final = (
+    ErrorCode.CONNECT_SERVER_EXITED,
+    ErrorCode.CONNECT_FOLDER_MISSING,
+    ErrorCode.CONNECT_PROGRAM_MISSING,
+)
 
 
 def read_operation(tool: WrappedTool, places: Mapping[str, Place]) -> ReadOperation:
@@ -39,7 +44,7 @@ async def _run_read(
     """The place and the arguments are checked again, because anyone who can write to the journal can request a read."""
     declaration, call = tool.declaration, tool.declaration.checks[0]
     if request.place not in places:
-        raise ReadFailed("tool_turned_off", "This tool is not allowed in that place.")
+        raise ReadFailed(ErrorCode.TOOL_TURNED_OFF, "This tool is not allowed in that place.")
     try:
         arguments = tool.input_schema.validated(dict(request.arguments))
     except ValueError:
@@ -53,7 +58,7 @@ async def _run_read(
             call, scope, read_only=tool.read_only_hint, reviewed_schema=tool.input_schema.document
         )
     except UserCodeError:
-        raise ReadFailed("secret_unreadable", "An operator must run `remit doctor`.") from None
+        raise ReadFailed(ErrorCode.SECRET_UNREADABLE, "An operator must run `remit doctor`.") from None
     except Unprepared as error:
         raise _with_advice(error, tool) from None
     return response.for_agent() | ({"is_error": True} if is_error_document(response.body) else {})
@@ -66,7 +71,7 @@ def _timeout_s(tool: WrappedTool) -> float:
 def _with_advice(error: Unprepared, tool: WrappedTool) -> ReadFailed | Unprepared:
     """Replace the general advice to retry where that cannot help."""
     name, code = tool.declaration.name, error.code
-    if code == "no_answer_in_time":
+    if code == ErrorCode.NO_ANSWER_IN_TIME:
         advice = (
             f"The server sent no response within {_timeout_s(tool):g} seconds. Ask for less, or have an operator raise "
             f"`timeout_s` under [systems] in the file of {name}."
@@ -76,12 +81,12 @@ def _with_advice(error: Unprepared, tool: WrappedTool) -> ReadFailed | Unprepare
         return ReadFailed(code, f"An operator must run `remit sign-in {name}`.")
     if code == SCOPE_NEEDED:
         return ReadFailed(code, f"An operator must run `remit sign-in {name}` with --scope. {error.message}")
-    if code in (SCHEMA_CHANGED, "tool_not_found"):
+    if code in (SCHEMA_CHANGED, ErrorCode.TOOL_NOT_FOUND):
         return ReadFailed(
             code, f"The server has changed or removed this tool. An operator must run `remit wrap {name}`."
         )
     if code in _NOT_STARTING:
         return ReadFailed(code, f"The server does not start. Tell the user: `remit wrap {name}` shows why.")
-    if code == "connection_lost":
+    if code == ErrorCode.CONNECTION_LOST:
         return ReadFailed(code, "The server stopped during this read. The worker's log has the cause.", retryable=True)
     return error

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.api._compare import compare, describe_write, edit_digest, own_result, require_safe_write
 from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
@@ -67,7 +68,7 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     try:
         response = await ctx.client[declaration.system_of(current, declaration.steps[0])].read(current, scope)
     except Unprepared as error:
-        if error.code != "answer_too_large":
+        if error.code != ErrorCode.ANSWER_TOO_LARGE:
             raise
         await note_affected_objects(declaration, ctx, scope)
         return compare(ctx, None, None, unreadable=True)

@@ -7,6 +7,7 @@ import re
 from datetime import datetime
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.oauth import token_lifetime_s
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import NetworkSettings
@@ -93,7 +94,7 @@ class DeclaredTokens:
     def _refusal(self, response: CallResponse) -> Unprepared:
         """Only the explanatory fields are kept, because a token under an unexpected name is not known as a secret."""
         is_refused = response.status in _REFUSALS and response.body is not None and not response.is_rate_limited
-        code = "not_authenticated" if is_refused else "connect_oauth_failed"
+        code = ErrorCode.NOT_AUTHENTICATED if is_refused else "connect_oauth_failed"
         explanation = explanation_in(response.body) or f"HTTP {response.status} without a token"
         message = excerpt(f"The token request failed. {explanation}", list(self._scope["secrets"].values()))
         return Unprepared(FailureClass.TRANSIENT, code, response.retry_after_s, message=message)
@@ -124,4 +125,4 @@ class DeclaredTokens:
         except (BadValue, jwt.PyJWTError, ValueError, TypeError):
             # The library's message can quote the key. Replacing the secret ends the wait.
             message = f"The secret in token.jwt is not a private key for {table.algorithm}, or a claim has no value."
-            raise Unprepared(FailureClass.TRANSIENT, "not_authenticated", message=message) from None
+            raise Unprepared(FailureClass.TRANSIENT, ErrorCode.NOT_AUTHENTICATED, message=message) from None

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream.responses import CallResponse
 from execution.api.redaction import secrets_of
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK
@@ -29,7 +30,7 @@ from server.intents.declared.expressions import (
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import CallTable, CurrentValueTable, Declaration
 
-CHANGED: Final = "current_value_changed"
+CHANGED: Final = ErrorCode.CURRENT_VALUE_CHANGED
 _NOT_FOUND: Final = (404, 410)
 
 
@@ -195,7 +196,7 @@ class DeclaredWatch:
                 connection.query(call, scope, read_only=False) if call.tool else connection.read(call, scope)
             )
         except Unprepared as error:
-            if error.code == "answer_too_large":
+            if error.code == ErrorCode.ANSWER_TOO_LARGE:
                 return None
             raise
         if response.is_rate_limited or response.status in (401, 408) or (response.status or 0) >= 500:

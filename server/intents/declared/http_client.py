@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 from urllib.parse import parse_qsl
 
+from _remit.error_codes import ErrorCode
 from adapters.oauth import AccessTokens
 from adapters.transport.network import NetworkSettings
 from adapters.transport.responses import Reply
@@ -91,7 +92,7 @@ class SystemCredentials:
             return None
         token = await self._tokens.get()
         if isinstance(token, Unsent):
-            code = token.code if token.code in ("not_authenticated", SIGN_IN_NEEDED) else "connect_oauth_failed"
+            code = token.code if token.code in (ErrorCode.NOT_AUTHENTICATED, SIGN_IN_NEEDED) else "connect_oauth_failed"
             raise Unprepared(FailureClass.TRANSIENT, code)
         register_secret(self, token)
         return token

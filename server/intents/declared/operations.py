@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream.excerpts import explanation_in
 from execution.api._watch import UndoContext
 from execution.api.calls import LAG_S, WrappedRequest
@@ -159,7 +160,7 @@ class DeclaredOperation:
         items, examined, matches = await self._search_listed_items(ctx, lookup, owner, scope)
         for item in examined:
             if lookup.conflict and condition_holds(lookup.conflict, item):
-                return Foreign(code="conflict", receipt=result(item).receipt())
+                return Foreign(code=ErrorCode.CONFLICT, receipt=result(item).receipt())
         if lookup.gone and not matches:
             return True
         if found := self._result_from_items(ctx, lookup, items, result):
@@ -191,7 +192,7 @@ class DeclaredOperation:
             results = enumerate(map(result, by_progress[JobProgress.DONE]))
             return list({found.id if "id" in found.data else index: found for index, found in results}.values())
         if by_progress[JobProgress.UNCLEAR] and ctx.is_resend and known is None:
-            return CannotTell(code="lookup_partial_match")
+            return CannotTell(code=ErrorCode.LOOKUP_PARTIAL_MATCH)
         failed = by_progress[JobProgress.FAILED]
         return Failed(message=_failure_reason(lookup, failed[0])) if failed else None
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from adapters.upstream import graphql
 from adapters.upstream.error_shapes import looks_like_error
 from adapters.upstream.responses import RETRY_CODES
@@ -109,7 +110,7 @@ def _needed_by_lookup(write: WriteTable) -> set[str]:
 
 def _failure_outcome(outcome: str, response: CallResponse, declared_code: str | None) -> Refused | Lost:
     if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
-        return Refused(failure=FailureClass.BUSINESS, code="already_exists")
+        return Refused(failure=FailureClass.BUSINESS, code=ErrorCode.ALREADY_EXISTS)
     if outcome == "retry":
         return Refused(failure=FailureClass.TRANSIENT, code=response.retry_code, retry_after_s=response.retry_after_s)
     problem = response.problem or ("user_errors" if graphql.has_user_errors(response.body) else None)
@@ -171,7 +172,7 @@ def _ends_command(write: WriteTable, system: SystemTable, scope: Scope, response
     """A wrapped tool that reported an error, even only in its JSON, was called. It is therefore never sent again."""
     if not (isinstance(write, ToolStepTable) and write.reports_errors):
         return False
-    if response.status is not None and (response.is_error or response.problem == "unreadable_answer"):
+    if response.status is not None and (response.is_error or response.problem == ErrorCode.UNREADABLE_ANSWER):
         return False  # a proxy can send these while the request is still running
     return not any(table.success or _rule_applies(table.unknown, scope) for table in (write, system))
 

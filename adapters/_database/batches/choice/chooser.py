@@ -16,7 +16,7 @@ from adapters._database.batches.choice.retest import Retest
 from adapters._database.batches.choice.storage import Portion, Spool
 from adapters._database.batches.choice.trees import HEIGHT_MAX, equal, heights, too_deep, tree_keys
 from adapters._database.batches.target import Target, not_in_batches
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _NUMBERS_PER_RESULT: Final = 2_000
 _DIGEST_BYTES: Final = 8
@@ -169,7 +169,7 @@ class Chooser:
         is_repeated = key == self._previous_key
         if is_repeated and values != self._previous_values:
             label = self._target.table.label
-            raise Rejected("ambiguous_update", f"The join matches some rows of {label} more than once.")
+            raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, f"The join matches some rows of {label} more than once.")
         self._previous_key = key
         self._previous_values = values
         return is_repeated

@@ -6,19 +6,19 @@ from collections.abc import Iterator, Sequence
 
 from adapters._database.batches.target import Target
 from adapters._database.rows.catalog import Table
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 def ignored_columns(target: Target, given: Sequence[str]) -> list[str]:
     """Return the columns as `table.column`, given the agent's `ignore_changes_in`. Raises Rejected."""
     if given and target.action != "delete":
-        raise Rejected("unsupported_statement", "Only a DELETE can have `ignore_changes_in`.")
+        raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, "Only a DELETE can have `ignore_changes_in`.")
     found = set()
     for name in given:
         table, column = _find(target, name)
         if column in table.key:
             message = f"`ignore_changes_in` cannot name {table.label}.{column}, because it identifies the row."
-            raise Rejected("unsupported_statement", message)
+            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)
         found.add(f"{table.label}.{column}")
     return sorted(found)
 
@@ -29,7 +29,7 @@ def _find(target: Target, given: str) -> tuple[Table, str]:
         if folded(name) == folded(given):
             return table, column
     raise Rejected(
-        "invalid_sql",
+        ErrorCode.INVALID_SQL,
         f"`ignore_changes_in` names {given}, which is not a column of {target.table.label}. "
         "For a table in which a cascade deletes rows, write `table.column`.",
     )

@@ -18,7 +18,7 @@ from adapters._database.batches.choice.syntax import placeholder
 from adapters._database.batches.chunks import Group
 from adapters._database.batches.target import Target
 from adapters._database.rows.source import TooManyRows
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _Values = Sequence[Sequence[str | None]]
 
@@ -65,7 +65,9 @@ async def _copies(target: Target, groups: Sequence[Group]) -> _Values:
     results: list[Sequence[Any]] = []
     await copy.derived.read(query, results.append)
     if len(results) != count:
-        raise Rejected("unsupported_statement", f"The deleted rows do not each give one row of {copy.table.label}.")
+        raise Rejected(
+            ErrorCode.UNSUPPORTED_STATEMENT, f"The deleted rows do not each give one row of {copy.table.label}."
+        )
     written = [cell.column for cell in cells]
     return [copy.stored_values(written, iter(result)) for result in results]
 

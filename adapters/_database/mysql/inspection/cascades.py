@@ -10,7 +10,7 @@ from adapters._database.connection.session import Rows
 from adapters._database.preview.deletion_order import Failure
 from adapters._database.rows.catalog import ForeignKey, Table
 from adapters._database.rows.references import References, overlaps
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _DEPTH_MAX: Final = 15
 CASCADE_VARIABLES: Final = (
@@ -96,7 +96,7 @@ class _Deletion:
             problem = (
                 f"The cascades reach {table.label} through more than {_DEPTH_MAX} levels, which the server rejects."
             )
-            raise Rejected("constraint_violated", f"{problem} Delete the deepest rows in an earlier statement.")
+            raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, f"{problem} Delete the deepest rows in an earlier statement.")
         self._begun.add(row)
         for key in self._keys[table]:
             for child in self._references.children(row, key):

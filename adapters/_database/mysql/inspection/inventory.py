@@ -13,7 +13,7 @@ from adapters._database.mysql.inspection.privileges import Privileges
 from adapters._database.mysql.inspection.stored_code import assigned_fields
 from adapters._database.mysql.session import MysqlSession
 from adapters._database.rows.catalog import Trigger
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _NAME_CHARS_MAX: Final = 64
 _KINDS: Final = {"VIEW": "view", "SEQUENCE": "sequence", "SYSTEM VERSIONED": "system-versioned table"}
@@ -47,7 +47,7 @@ async def _described(session: Session, request: Request, table: str) -> list[lis
     try:
         return _texts(await results_of(session, request))
     except Rejected as error:
-        if error.code in ("timeout", "login_replaced"):
+        if error.code in (ErrorCode.TIMEOUT, ErrorCode.LOGIN_REPLACED):
             raise
         raise unreadable(f"Its catalog procedure failed: {error.message}") from None
 

@@ -13,7 +13,7 @@ from adapters._database.mysql.inspection.inventory import describe
 from adapters._database.mysql.names import database_name, literal
 from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.statement.text import Fragment
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _NATURAL: Final = re.compile(r"natural (\w+ ){0,2}(straight_)?join\b")
 TYPE_NAME: Final = "IF(column_type = 'tinyint(1)', 'boolean', data_type)"
@@ -52,19 +52,23 @@ async def refuse_unchecked_joins(session: Session, text: Fragment, replaced: Col
     if not (is_natural or "using (" in keywords_of(text)):
         return
     if session.settings.read_only:  # without the catalog procedure, the unreadable columns are unknown
-        raise Rejected("permission_denied", "In this database, join tables with ON instead of USING or NATURAL.")
+        raise Rejected(
+            ErrorCode.PERMISSION_DENIED, "In this database, join tables with ON instead of USING or NATURAL."
+        )
     names = names_in(text)
     for (database, table), readable in (await readable_types(session, names)).items():
         columns, *_ = await describe(session, database, table)
         unreadable = {name.lower() for name, *_ in columns if name not in readable}
         if unreadable and table not in replaced and (is_natural or unreadable & names):
-            raise Rejected("permission_denied", f"Part of {table} is left out, so join it with ON.")
+            raise Rejected(ErrorCode.PERMISSION_DENIED, f"Part of {table} is left out, so join it with ON.")
 
 
 def refuse_histograms(text: Fragment) -> None:
     """Raises Rejected for MySQL's histograms, which show a column's values to anyone with a right on its table."""
     if {"information_schema", "column_statistics"} <= names_in(text):
-        raise Rejected("left_out", "column_statistics cannot be read, because it has values of left-out columns.")
+        raise Rejected(
+            ErrorCode.LEFT_OUT, "column_statistics cannot be read, because it has values of left-out columns."
+        )
 
 
 def keywords_of(text: Fragment) -> str:

@@ -32,6 +32,7 @@ from adapters._database.setup.logins import has_own_logins, instead_of_existing_
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.reader_check import reader_problem
 from adapters._database.setup.survey import Relation
+from remit import ErrorCode
 
 _NEW_LOGIN_FIX: Final = (
     "Connect directly if a proxy knows only the logins that it was given, or add ?login-host=HOST to the URL to choose "
@@ -65,10 +66,10 @@ async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
             login = Login(account(user, host), await own_grants(query), rights, await _can_call(query, settings))
     except MySQLError as error:
         fix = _NEW_LOGIN_FIX if has_own_logins(settings) else "Check its name and password."
-        raise SetupError("login_refused", f'"{name}" cannot log in: {reason(error)}.', fix) from error
+        raise SetupError(ErrorCode.LOGIN_REFUSED, f'"{name}" cannot log in: {reason(error)}.', fix) from error
     if user + settings.login_suffix != name:
         problem = f'Remit logs in as "{name}", but the server treats it as "{user}".'
-        raise SetupError("login_replaced", problem, "Use the database's direct URL.")
+        raise SetupError(ErrorCode.LOGIN_REPLACED, problem, "Use the database's direct URL.")
     return login
 
 

@@ -22,6 +22,7 @@ from adapters._database.privacy.masks import DIGITS, KEY_ROW, PREFIX
 from adapters._database.settings import Settings
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.survey import Relation
+from remit import ErrorCode
 
 
 def key_statements(settings: Settings) -> list[str]:
@@ -40,7 +41,9 @@ def view_statements(settings: Settings, found: Survey) -> list[str]:
     masked = masked_tables(settings)
     tables = [table for table in found.relations if table.name in masked]
     if len(tables) != len(masked):
-        raise SetupError("usage", "A column with a dot in its name cannot be masked.", "Use --leave-out for it.")
+        raise SetupError(
+            ErrorCode.USAGE, "A column with a dot in its name cannot be masked.", "Use --leave-out for it."
+        )
     statements = []
     for table in tables:
         view = quoted(remit_database(settings), masking_view(settings, table.name))

@@ -58,7 +58,7 @@ from adapters._database.setup.plan import (
     other_database,
 )
 from adapters._database.setup.survey import Relation
-from remit import Rejected, Unavailable
+from remit import ErrorCode, Rejected, Unavailable
 
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
 _PREFIX_CHARS_MAX: Final = 32 - len("_reader")
@@ -74,7 +74,7 @@ class MysqlSetup(Setup):
         """Connect as the owner and yield the plan. Raises SetupError."""
         if request.all_rows or request.policy_settings or request.are_subscribers_ready:
             problem = "--all-rows, --setting and --subscribers-have are only for PostgreSQL."
-            raise SetupError("usage", problem, "Remove them.")
+            raise SetupError(ErrorCode.USAGE, problem, "Remove them.")
         owner = parse_owner_url(target)
         if request.saved:
             owner = replace(owner, address=with_inherited_tls(owner.address, request.saved.url))

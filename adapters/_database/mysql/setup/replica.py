@@ -15,7 +15,7 @@ from adapters._database.mysql.setup.scripts import quoted_account
 from adapters._database.mysql.setup.url import parse_owner_url, with_inherited_tls
 from adapters._database.settings import Settings
 from adapters._database.setup.replica import NOT_A_REPLICA, ReplicaSetup, stopped_replication
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _SERVER: Final = "SELECT @@server_id, @@hostname, @@port"
 # Members of a cluster, and replicas that share the primary's storage, have no replication status.
@@ -64,7 +64,9 @@ async def _hidden_status(replica: Database, error: Rejected) -> Rejected:
     privilege = "REPLICA MONITOR" if "MariaDB" in version else "REPLICATION CLIENT"
     problem = "Remit cannot see whether the read replica keeps up, so changes in batches do not wait for it."
     fix = f"On the primary, run: GRANT {privilege} ON *.* TO {quoted_account(account)};"
-    return Rejected("replica_status_hidden", f"{problem} {fix if error.code == 'permission_denied' else error.message}")
+    return Rejected(
+        "replica_status_hidden", f"{problem} {fix if error.code == ErrorCode.PERMISSION_DENIED else error.message}"
+    )
 
 
 async def _rows(server: Database, sql: str) -> list[Row]:

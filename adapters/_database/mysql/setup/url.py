@@ -11,6 +11,7 @@ from urllib.parse import unquote
 from adapters._database.mysql.address import SSL_MODES, Address, parse_address
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.url import PASSWORD_PLACEHOLDER
+from remit import ErrorCode
 
 _NAMES: Final = {
     **dict.fromkeys(("user", "username"), "user"),
@@ -75,14 +76,16 @@ def parse_owner_url(text: str, *, default_user: str = "") -> OwnerLogin:
     try:
         address = parse_address(f"{scheme}://{place}")
     except ValueError as error:
-        raise SetupError("invalid_url", f"The URL{str(error).removeprefix('url')}.", _FIX) from None
+        raise SetupError(ErrorCode.INVALID_URL, f"The URL{str(error).removeprefix('url')}.", _FIX) from None
     options: dict[str, Any] = _options("".join(rest), scheme)
     user = options.pop("user", user) or default_user
     password = options.pop("password", password)
     if not user:
-        raise SetupError("invalid_url", "The URL names no login.", _FIX)
+        raise SetupError(ErrorCode.INVALID_URL, "The URL names no login.", _FIX)
     if not re.fullmatch(r"([\w:-]{1,63}(\.|$))+", address.host):
-        raise SetupError("invalid_url", "The URL must name one host.", f"{_FIX} For a socket, add ?socket=PATH.")
+        raise SetupError(
+            ErrorCode.INVALID_URL, "The URL must name one host.", f"{_FIX} For a socket, add ?socket=PATH."
+        )
     if PASSWORD_PLACEHOLDER.fullmatch(password):
         password = ""
     return OwnerLogin(replace(address, **options), user, password)
@@ -133,6 +136,6 @@ def _plain(text: str) -> str:
 
 def _unknown_parameter(key: str, *, may_be_password: bool) -> SetupError:
     if may_be_password:
-        return SetupError("invalid_url", "The URL has a parameter that Remit does not know.", _FIX)
+        return SetupError(ErrorCode.INVALID_URL, "The URL has a parameter that Remit does not know.", _FIX)
     fix = f"Remove it. For TLS, use ssl-ca=FILE or ssl-mode with one of {', '.join(SSL_MODES)}."
-    return SetupError("invalid_url", f'Remit does not know the parameter "{key}", or its value.', fix)
+    return SetupError(ErrorCode.INVALID_URL, f'Remit does not know the parameter "{key}", or its value.', fix)

@@ -9,7 +9,7 @@ from adapters._database.connection.session import Session
 from adapters._database.mysql.values.types import type_of
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _PIECE_BYTES: Final = 2**17
 
@@ -24,7 +24,7 @@ async def sent_ahead(session: Session, table: Table, columns: Sequence[str], row
     expressions = {}
     for position, (name, content) in enumerate(_long_values(table, columns, row).items()):
         if problem := await _excess(session, table, name, content):
-            raise Rejected("invalid_value", problem)
+            raise Rejected(ErrorCode.INVALID_VALUE, problem)
         variables = []
         for start in range(0, len(content), _PIECE_BYTES):
             variables.append(f"@remit_{position}_{start}")

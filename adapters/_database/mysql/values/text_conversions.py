@@ -17,7 +17,7 @@ from adapters._database.mysql.session import MysqlSession
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.text import Fragment, fold, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _TRUNCATED_VALUE: Final = 1292
 _SILENT_FUNCTIONS: Final = ("coalesce", "ifnull", "greatest", "least", "min", "max")
@@ -42,7 +42,7 @@ async def conversion_warnings(
             async for _ in rows:
                 pass
     except Rejected as error:
-        if error.code == "timeout":
+        if error.code == ErrorCode.TIMEOUT:
             raise
         return []  # the query has run on the tables, so it needs something that only they have, such as an index
     return [message for number, message in await session.warnings() if number == _TRUNCATED_VALUE]

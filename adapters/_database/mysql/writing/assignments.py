@@ -10,7 +10,7 @@ from adapters._database.mysql.values.types import type_of
 from adapters._database.rows.catalog import Column
 from adapters._database.statement.clauses import Assignment, Statement
 from adapters._database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 def from_old_values(
@@ -25,7 +25,7 @@ def from_old_values(
             name = use.tokens[-1].text
             if is_in_subquery or statement.joined or not _can_repeat(earlier[name].value, columns[name]):
                 raise Rejected(
-                    "unsupported_statement",
+                    ErrorCode.UNSUPPORTED_STATEMENT,
                     f"The value of {assignment.column} may use {name}, which the statement has just assigned. "
                     f"To use the old value, assign {name} last. To use the new one, write two statements.",
                 )

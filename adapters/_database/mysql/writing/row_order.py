@@ -10,7 +10,7 @@ from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, known
 from adapters._database.rows.display import row_name, shown_values
 from adapters._database.rows.source import RowSource
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 
 async def require_valid_order(source: RowSource, table: Table, changes: Sequence[RowChange]) -> None:
@@ -51,7 +51,7 @@ def _too_early(
 def _violation(source: RowSource, change: RowChange, problem: str) -> Rejected:
     name = row_name(source.dialect, change.table, change.before or change.row)
     advice = "The database checks each row in turn, so add ORDER BY or write several statements."
-    return Rejected("constraint_violated", f"{name} {problem}. {advice}")
+    return Rejected(ErrorCode.CONSTRAINT_VIOLATED, f"{name} {problem}. {advice}")
 
 
 async def _require_distinct(source: RowSource, table: Table, key: Sequence[str], changes: Sequence[RowChange]) -> None:
@@ -68,4 +68,4 @@ async def _require_distinct(source: RowSource, table: Table, key: Sequence[str],
     repeated = await source.session.run(await source.dialect.exact(source.session, query, columns, rows))
     if repeated.rows:
         shown = shown_values(source.dialect, table, key, rows[int(repeated.rows[0][0])])
-        raise Rejected("constraint_violated", f"Two rows of {table.label} would have {shown}.")
+        raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, f"Two rows of {table.label} would have {shown}.")

@@ -19,7 +19,7 @@ from adapters._database.rows.changes import Row, RowChange, Unknown, Value, know
 from adapters._database.rows.dialect import column_list
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
-from remit import Rejected
+from remit import ErrorCode, Rejected
 
 _BATCH_ROWS_MAX: Final = 200
 _BATCH_CHARS_MAX: Final = 2**18
@@ -78,7 +78,7 @@ class RowWriter:
             limit = await packet_limit(self.source.session)
             if size + 1 >= limit:
                 problem = f"Writing a row of {self.table.label} takes {size:,} bytes"
-                raise Rejected("invalid_value", f"{problem}, but the server's max_allowed_packet is {limit:,}.")
+                raise Rejected(ErrorCode.INVALID_VALUE, f"{problem}, but the server's max_allowed_packet is {limit:,}.")
         self._waiting.append((OwnSql(sql), on_result))
 
     async def flush(self) -> list[Rows]:
@@ -212,7 +212,7 @@ class RowWriter:
             is_expected = result.count <= len(rows) if self._key else result.count == len(rows)
             if not is_expected:
                 message = f"The database matched other rows of {self.table.label}, so the transaction was rolled back."
-                raise Rejected("outcome_differs", message)
+                raise Rejected(ErrorCode.OUTCOME_DIFFERS, message)
 
         await self.add(self._exact(f"{statement} WHERE {condition}", given), require_count)
 

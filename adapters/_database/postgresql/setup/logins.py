@@ -15,6 +15,7 @@ from adapters._database.postgresql.setup import scripts
 from adapters._database.settings import Settings, quoted
 from adapters._database.setup.logins import has_own_logins, login_names
 from adapters._database.setup.plan import SetupError
+from remit import ErrorCode
 
 _ADMIN_OPTION_VERSION: Final = 160_000
 _POOLER_PAUSES_S: Final = (2, 5, 10, 20)
@@ -122,10 +123,12 @@ def check_logins(settings: Settings) -> None:
                 _try_policy_settings(connection, settings)
         except psycopg.Error as error:
             fix = _NEW_LOGIN_FIX if has_own_logins(settings) else "Check its name and password."
-            raise SetupError("login_refused", f'"{parameters["user"]}" cannot log in: {reason(error)}.', fix) from None
+            raise SetupError(
+                ErrorCode.LOGIN_REFUSED, f'"{parameters["user"]}" cannot log in: {reason(error)}.', fix
+            ) from None
         if not is_same:
             fix = "Use the database's direct URL, or a pool that connects as the client's own login."
-            raise SetupError("login_replaced", replaced_login(role, actual), fix)
+            raise SetupError(ErrorCode.LOGIN_REPLACED, replaced_login(role, actual), fix)
 
 
 def check_new_logins(settings: Settings) -> None:
@@ -167,4 +170,6 @@ def _try_policy_settings(connection: psycopg.Connection[Any], settings: Settings
         for statement in policy_setting_statements(settings):
             connection.execute(statement.encode())
     except psycopg.Error as error:
-        raise SetupError("usage", f"PostgreSQL refused --setting: {reason(error)}.", "Correct or remove it.") from None
+        raise SetupError(
+            ErrorCode.USAGE, f"PostgreSQL refused --setting: {reason(error)}.", "Correct or remove it."
+        ) from None

@@ -45,6 +45,7 @@ from adapters._database.setup.plan import (
 )
 from adapters._database.setup.reader_check import reader_problem
 from adapters._database.setup.survey import Relation
+from remit import ErrorCode
 
 _RESOLVED_PARAMETERS: Final = ("host", "port", "dbname", "sslmode", "sslrootcert", "channel_binding")
 _POLICY_LOCK_TIMEOUT_S: Final = 1
@@ -342,7 +343,7 @@ def _check_reader(
     if (problem := reader_problem(settings, rights)) is None:
         return {(schema, table) for _, schema, table, _ in rights}
     if has_own_logins(settings):
-        surplus = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == "reader_can_write" else "SELECT"
+        surplus = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == ErrorCode.READER_CAN_WRITE else "SELECT"
         fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {surplus} ON table FROM PUBLIC;"
     else:
         grants = scripts.reader_grants(settings.model_copy(update={"reader": "new_reader"}), relations)

@@ -12,6 +12,7 @@ from adapters._database.postgresql.setup.supabase import POLICY_GRANTS
 from adapters._database.settings import POLICY_SETTING, Settings, quoted
 from adapters._database.setup.notes import name_list
 from adapters._database.setup.plan import SetupError
+from remit import ErrorCode
 
 # $1 is the reader, which may not exist yet, and $2 is the name of Remit's policies.
 SECURED_TABLES: Final = f"""
@@ -173,7 +174,9 @@ def with_row_choices(settings: Settings, all_rows: bool | None, policy_settings:
     for each in policy_settings:
         if not POLICY_SETTING.fullmatch(each):
             problem = f'--setting needs NAME=VALUE, where NAME contains a dot. "{each.partition("=")[0]}" does not fit.'
-            raise SetupError("usage", problem, "Use the name that the policies read, as in --setting app.tenant=7.")
+            raise SetupError(
+                ErrorCode.USAGE, problem, "Use the name that the policies read, as in --setting app.tenant=7."
+            )
     values = dict(each.split("=", 1) for each in (*settings.policy_settings, *policy_settings))
     chosen = {
         "all_rows": settings.all_rows if all_rows is None else all_rows,

@@ -14,6 +14,7 @@ from psycopg.conninfo import conninfo_to_dict
 import remit
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.url import EXAMPLE, PASSWORD_PLACEHOLDER, SCHEME
+from remit import ErrorCode
 
 _SEARCH_PATH_NAMES: Final = ("schema", "currentSchema", "schema_search_path", "searchpath")
 _TLS_PREFIXES: Final = ("ssl", "channel_binding")
@@ -66,10 +67,10 @@ def _translated(pair: str) -> tuple[str, str]:
     key, _, value = map(unquote, pair.partition("="))
     if key in ("socketFactory", "cloudSqlInstance"):
         problem = "This URL is for Cloud SQL's Java connector."
-        raise SetupError("invalid_url", problem, "Start the Cloud SQL Auth Proxy, and use its local address.")
+        raise SetupError(ErrorCode.INVALID_URL, problem, "Start the Cloud SQL Auth Proxy, and use its local address.")
     if key == "sslidentity":
         fix = "Name the PEM files instead, with sslrootcert, sslcert and sslkey."
-        raise SetupError("invalid_url", "Remit cannot read the PKCS #12 file in sslidentity.", fix)
+        raise SetupError(ErrorCode.INVALID_URL, "Remit cannot read the PKCS #12 file in sslidentity.", fix)
     if key == "unix_sock":  # Cloud SQL's examples name the socket's file, and libpq takes its folder
         return "host", value.partition("/.s.PGSQL.")[0]
     return ("search_path" if key in _SEARCH_PATH_NAMES else key), value
@@ -79,13 +80,15 @@ def _unknown_parameter(key: str, keys: Sequence[str]) -> SetupError:
     position = keys.index(key)
     if position and keys[position - 1].endswith("password"):  # it may be the rest of that password
         problem = "PostgreSQL does not know the parameter after the password."
-        return SetupError("invalid_url", problem, "Remove it, or leave the password out and type it at the prompt.")
-    return SetupError("invalid_url", f'PostgreSQL has no connection parameter "{key}".', "Remove it.")
+        return SetupError(
+            ErrorCode.INVALID_URL, problem, "Remove it, or leave the password out and type it at the prompt."
+        )
+    return SetupError(ErrorCode.INVALID_URL, f'PostgreSQL has no connection parameter "{key}".', "Remove it.")
 
 
 def _checked(conninfo: str, given: Mapping[str, str]) -> dict[str, str]:
     fix = f"{EXAMPLE} Leave the password out, and type it at the prompt or set PGPASSWORD."
-    invalid = SetupError("invalid_url", "The PostgreSQL URL is not valid.", fix)
+    invalid = SetupError(ErrorCode.INVALID_URL, "The PostgreSQL URL is not valid.", fix)
     try:
         parameters = {key: str(value) for key, value in conninfo_to_dict(conninfo).items()}
     except (psycopg.Error, UnicodeError):

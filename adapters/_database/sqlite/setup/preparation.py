@@ -24,6 +24,7 @@ from adapters._database.setup.plan import LOCK_TIMEOUT_S, Plan, Request, Setup, 
 from adapters._database.setup.url import EXAMPLE, SCHEME
 from adapters._database.sqlite.setup.sampling import sample_sqlite
 from adapters._database.sqlite.setup.survey import sqlite_data_flow, sqlite_relations
+from remit import ErrorCode
 
 MARKER_STATEMENTS: Final = (
     f'CREATE TABLE IF NOT EXISTS "{MARKER_TABLE}" (key text PRIMARY KEY, '
@@ -62,16 +63,16 @@ def database_path(text: str) -> Path:
             text = text[1:]
     path = Path(os.path.abspath(os.path.expanduser(text)))
     if not os.path.isfile(path):
-        raise SetupError("database_missing", f"There is no SQLite file at {path}.", EXAMPLE)
+        raise SetupError(ErrorCode.DATABASE_MISSING, f"There is no SQLite file at {path}.", EXAMPLE)
     return path
 
 
 def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     if request.logins:
-        raise SetupError("usage", "SQLite has no logins.", "Remove --reader and --writer.")
+        raise SetupError(ErrorCode.USAGE, "SQLite has no logins.", "Remove --reader and --writer.")
     if request.all_rows or request.policy_settings or request.are_subscribers_ready:
         fix = "Remove --all-rows, --setting and --subscribers-have."
-        raise SetupError("usage", "SQLite has neither row security nor replication.", fix)
+        raise SetupError(ErrorCode.USAGE, "SQLite has neither row security nor replication.", fix)
     relations = sqlite_relations(file)
     has_marker = any(each.name == MARKER_TABLE for each in relations)
     if request.saved and request.saved.path != str(path) and not has_marker:

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import CallPreview, GroupSupport
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core.definition import CheckFinding
@@ -147,7 +148,7 @@ async def _post_consequences(ports: Ports, frozen: Mapping[str, Any], now_ms: in
     site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
     post = await site.field_values(post_id=params.post_id or "")
     if isinstance(post, CannotTell):
-        return None if post.code == "gone" else post
+        return None if post.code == ErrorCode.GONE else post
     if changed_fields(post, guarded_stamps(params)):
         return None
     proposed, writes = params.fields or {}, frozen["edit"].get("writes", {})

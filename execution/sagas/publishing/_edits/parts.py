@@ -11,6 +11,7 @@ from dataclasses import replace
 from html import unescape
 from typing import Any
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, ThreeWayComparison
 from execution.core.outcomes import BASE_CHANGED, Absent, CannotTell, Foreign, LookupResult, Present, require_value
@@ -65,7 +66,7 @@ async def validate_part(ports: Ports, context: StepContext) -> tuple[CheckFindin
     params = PublishParams.of(context.params)
     found = list(article_findings(params, await content_of(ports.artifacts, params)))
     caused = findings_caused_by_edit(found, params, await base_content(ports, params))
-    return tuple(each for each in caused if each.code != "content_empty")
+    return tuple(each for each in caused if each.code != ErrorCode.CONTENT_EMPTY)
 
 
 async def part_subject(ports: Ports, context: StepContext) -> Mapping[str, Any] | CannotTell:
@@ -99,7 +100,7 @@ async def find_part_write(ports: Ports, context: StepContext) -> LookupResult:
     params, article = PublishParams.of(context.params), await article_of(ports, context)
     parts, live, landed = _parts_of(ports, params), await _read(ports, params), context.receipts.get(PUBLISH)
     if not isinstance(live, LivePost):
-        return live or Foreign(code="gone" if landed else BASE_CHANGED)
+        return live or Foreign(code=ErrorCode.GONE if landed else BASE_CHANGED)
     receipt, stored = parts.receipt(live), parts.stamps({name: getattr(live, name) for name in params.named})
     wanted = parts.stamps(_written(params, article.content))
     different = tuple(name for name in params.named if stored[name] != wanted[name])
@@ -119,7 +120,7 @@ async def find_part_write(ports: Ports, context: StepContext) -> LookupResult:
         if seen.complete:
             return seen
         return with_stored_differences(seen, {name: getattr(live, name) for name in seen.difference})
-    return Foreign(code="changed" if landed else BASE_CHANGED, receipt=receipt, difference=different)
+    return Foreign(code=ErrorCode.CHANGED if landed else BASE_CHANGED, receipt=receipt, difference=different)
 
 
 def _altered_fields(parts: SiteParts, context: StepContext, live: LivePost, base: str) -> tuple[str, ...]:

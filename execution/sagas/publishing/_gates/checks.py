@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import urldefrag, urlsplit
 
+from _remit.error_codes import ErrorCode
 from execution.core.definition import CheckFinding
 from execution.sagas.publishing._content.content import ParsedContent, parse_content
 from execution.sagas.publishing._content.picture_markup import image_sources
@@ -69,7 +70,7 @@ def _slug_findings(params: PublishParams) -> Iterator[CheckFinding]:
 
 def _content_findings(reading: ParsedContent, html: str) -> Iterator[CheckFinding]:
     if not reading.text and not reading.shows and not parse_outline(html).dynamic:
-        yield CheckFinding(code="content_empty", where="content")
+        yield CheckFinding(code=ErrorCode.CONTENT_EMPTY, where="content")
     if len(reading.links) > 1 and count_nested_links(html):
         detail = "The content has one link inside another. Remove one of the two."
         yield CheckFinding(code="markup_broken", where="content", detail=detail)
@@ -91,7 +92,7 @@ def _link_findings(params: PublishParams, reading: ParsedContent, stored: set[st
         yield CheckFinding(code="link_invalid", where=where, detail=link[:200])
     plain = [(where, link) for where, link in named if only_https and link.lower().startswith("http:")]
     for where, link in plain[:LISTED_MAX]:
-        yield CheckFinding(code="link_not_https", where=where, detail=link[:200])
+        yield CheckFinding(code=ErrorCode.LINK_NOT_HTTPS, where=where, detail=link[:200])
 
 
 def _links_by_field(params: PublishParams, reading: ParsedContent) -> tuple[tuple[str, str], ...]:
@@ -142,4 +143,4 @@ _PRESENT: Final[dict[str, Callable[[PublishParams], bool]]] = {
 def _missing_field_findings(params: PublishParams) -> Iterator[CheckFinding]:
     for name, is_present in _PRESENT.items():
         if name in params.require and not is_present(params):
-            yield CheckFinding(code="required_field_missing", where=name)
+            yield CheckFinding(code=ErrorCode.REQUIRED_FIELD_MISSING, where=name)

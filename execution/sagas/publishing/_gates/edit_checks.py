@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
@@ -20,7 +21,7 @@ from execution.text._markup_loss import lost_markup
 from execution.text._replacements import keeps_spans
 from execution.text.lint import lint
 
-MARKUP_STRIPPED: Final = "markup_stripped"
+MARKUP_STRIPPED: Final = ErrorCode.MARKUP_STRIPPED
 NOTHING_TO_CHANGE: Final = "nothing_to_change"
 
 
@@ -36,7 +37,9 @@ def findings_caused_by_edit(found: list[CheckFinding], params: PublishParams, ba
     before = article_findings(
         replace(params, title=params.base["title"], sources=(), structured_data=None, require=()), base
     )
-    insecure = [each for each in article_findings(replace(params, sources=()), base) if each.code == "link_not_https"]
+    insecure = [
+        each for each in article_findings(replace(params, sources=()), base) if each.code == ErrorCode.LINK_NOT_HTTPS
+    ]
     kinds = {notice.code for notice in lint(base, params.content_format) if notice.blocking}
     written = {name.replace("featured_media", "featured_image") for name in params.named}
     if find_scripts(base):  # it can be missing only because the edit removes it
@@ -46,7 +49,7 @@ def findings_caused_by_edit(found: list[CheckFinding], params: PublishParams, ba
         for each in found
         if each not in (*before, *insecure)
         and each.code not in kinds
-        and (each.code != "required_field_missing" or each.where in written)
+        and (each.code != ErrorCode.REQUIRED_FIELD_MISSING or each.where in written)
     ]
 
 

@@ -10,6 +10,7 @@ from html import unescape
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt
@@ -170,7 +171,7 @@ async def _check_slug_and_version(
     if taken:
         option = "" if params.post_id else f", or set take_over=true to take over and replace that {params.post_type}"
         detail = f'The slug "{params.slug}" belongs to another {params.post_type}. Use a different slug{option}.'
-        return (CheckFinding(code="slug_taken", where="slug", detail=detail),)
+        return (CheckFinding(code=ErrorCode.SLUG_TAKEN, where="slug", detail=detail),)
     if params.post_id is None or params.edit is not None:
         return ()
     live = await site.read(post_id=params.post_id)
@@ -195,7 +196,7 @@ async def _check_url_is_free(
     site = site_of(ports, context)
     rendering = await site.rendering(post_id=params.post_id or draft_receipt(context).resource_id)
     if isinstance(rendering, CannotTell):
-        return () if rendering.code == "gone" else rendering  # the other checks report a missing post
+        return () if rendering.code == ErrorCode.GONE else rendering  # the other checks report a missing post
     url = _expected_url(rendering, params) or params.url
     taken = await site.shadowed(slug=params.slug, url=url)
     if taken is not True:
@@ -206,7 +207,7 @@ async def _check_url_is_free(
             f'A page is already published at {url}. Choose a slug other than "{params.slug}", or take over that page '
             'with post_type "page" and take_over true.'
         )
-    return (CheckFinding(code="slug_taken", where="slug", detail=detail),)
+    return (CheckFinding(code=ErrorCode.SLUG_TAKEN, where="slug", detail=detail),)
 
 
 def _expected_url(rendering: Rendering, params: PublishParams) -> str:

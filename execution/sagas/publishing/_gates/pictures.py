@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import CannotTell, Receipt, require_value
@@ -87,7 +88,7 @@ async def _reuse_earlier_upload(
         return None
     post = await site_of(ports, context).article(post_id=post_id)
     if isinstance(post, CannotTell):
-        return None if post.code == "gone" else post
+        return None if post.code == ErrorCode.GONE else post
     item = await library_of(ports, context).copy_in_post(sha256, post.featured_media, post.content)
     if not isinstance(item, LibraryImage):
         return item

@@ -14,6 +14,7 @@ from html import unescape
 from typing import Any, Final
 from urllib.parse import unquote
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import Plan, PreviousVersion
 from execution.core.events import canonical
 from execution.ports._live_post import LivePost
@@ -186,7 +187,9 @@ def check_base(base: LivePost, proposal: Proposal, previous: PreviousVersion) ->
         detail = "This article_id belongs to another post. Use the arguments that the read of the post returned."
         raise IntakeRefused("post_already_managed", field="article_id", detail=detail)
     if proposal.version <= previous.version:
-        raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=proposal.version)
+        raise IntakeRefused(
+            ErrorCode.STALE_VERSION, field="version", limit=previous.version + 1, actual=proposal.version
+        )
     if base.status == "trash" or (base.status != "publish" and _PREVIEW_SLUG.match(base.slug)):
         detail = "This post is in the trash or is the preview of a pending proposal, so it cannot be edited."
         raise IntakeRefused("base_version_unknown", field="base_version", detail=detail)

@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from capabilities.identifiers import is_segment
 from execution.catalog import Plan, PreviousVersion
 from execution.core._calls.undo import UNDOES
@@ -213,7 +214,7 @@ def _site_rules(settings: PublishSettings, proposal: Proposal) -> SiteRules:
     if proposal.site not in settings.sites:
         raise IntakeRefused("unknown_site", field="site")
     if proposal.version < 1:
-        raise IntakeRefused("stale_version", field="version", limit=1, actual=proposal.version)
+        raise IntakeRefused(ErrorCode.STALE_VERSION, field="version", limit=1, actual=proposal.version)
     return settings.sites[proposal.site]
 
 
@@ -345,7 +346,7 @@ def _choose_mode(proposal: Proposal, previous: PreviousVersion) -> tuple[Publish
     arguments, version = proposal.arguments, proposal.version
     given = _text_argument(arguments, "base_version") or None
     if version < previous.version or (previous.live and version == previous.version and not proposal.repeat_of):
-        raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=version)
+        raise IntakeRefused(ErrorCode.STALE_VERSION, field="version", limit=previous.version + 1, actual=version)
     if previous.version == 0 or (previous.post_id is None and not previous.live):
         if given is not None:
             raise IntakeRefused("base_version_unknown", field="base_version")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.outcomes import Absent, Foreign, LookupResult, Present
 
@@ -22,4 +23,6 @@ def accept_missing_with_receipt(seen: LookupResult, context: StepContext, *steps
 
 def found_no_trace(seen: LookupResult) -> bool:
     """Whether the lookup found no trace of the post, which is also how a stale read sees a new one."""
-    return isinstance(seen, Absent) or (isinstance(seen, Foreign) and seen.code == "gone" and seen.receipt is None)
+    return isinstance(seen, Absent) or (
+        isinstance(seen, Foreign) and seen.code == ErrorCode.GONE and seen.receipt is None
+    )

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final, TypeVar
 from urllib.parse import parse_qs, unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from execution.core._host_obstacles import USERS_BLOCKED
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.ports._post_fields import META
@@ -36,7 +37,7 @@ def require_read_result(found: T | CannotTell) -> T:
 async def find_author(site: SiteStructure, reference: str) -> SiteEntry:
     """Match an ID, a full name, a user's slug, or one word of a name. Raises FieldRefused."""
     wanted, listed = reference.casefold(), await site.authors(reference)
-    if isinstance(listed, CannotTell) and listed.code in ("http_404", "http_403", USERS_BLOCKED):
+    if isinstance(listed, CannotTell) and listed.code in (ErrorCode.HTTP_404, ErrorCode.HTTP_403, USERS_BLOCKED):
         raise FieldRefused("author", "The site hides its users from the REST API. Remove author.")
     found = [
         each for each in require_read_result(listed) if wanted in (str(each.entry_id), each.name.casefold(), each.slug)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell, LookupResult, Present
 from execution.ports import Ports
@@ -14,7 +15,7 @@ from execution.sagas.publishing.params import FIND_POST, PublishParams
 
 FORMER_URL: Final = "former_url"
 """A key in the `Receipt.data` of FIND_EXISTING_POST: the URL of a page that may move, if the site will redirect it."""
-_NOT_FOUND: Final = ("http_404", "http_410", "too_many_redirects")
+_NOT_FOUND: Final = (ErrorCode.HTTP_404, ErrorCode.HTTP_410, ErrorCode.TOO_MANY_REDIRECTS)
 
 
 async def former_url_entry(ports: Ports, context: StepContext, post_id: str) -> dict[str, str] | CannotTell:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import CheckGate
 from execution.core.outcomes import CannotTell, Receipt
@@ -19,8 +20,8 @@ from execution.text.outline import parse_outline
 LINKS_MAX: Final = 200
 PATH_CHARS_MAX: Final = 2_048
 WITHIN_S: Final = 10.0
-_MISSING: Final = ("http_404", "http_410")
-_SERVED: Final = ("", "answer_too_large", "login_required", "other_host")
+_MISSING: Final = (ErrorCode.HTTP_404, ErrorCode.HTTP_410)
+_SERVED: Final = ("", ErrorCode.ANSWER_TOO_LARGE, ErrorCode.LOGIN_REQUIRED, ErrorCode.OTHER_HOST)
 """A download and a redirect count as served."""
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-from execution.core._calls.read_names import GET_POST as GET_POST
-from execution.core._calls.read_names import LIST as LIST
+from execution.core._calls.tools import GET_POST as GET_POST
+from execution.core._calls.tools import LIST as LIST
 from execution.core._read_scope import reusing_reads
 from execution.core.outcomes import require_value
 from execution.ports import Ports

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.readings import CURRENT, Reading, from_document, to_document
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.core.request import Prepared, WrappedRequest
@@ -20,7 +21,7 @@ async def with_replaced_post(request: Prepared, site: WordPress, post_id: str, a
     """Add the present values of the fields that the request writes. The engine stores them with the attempt."""
     values = await site.field_values(post_id=post_id)
     if isinstance(values, CannotTell):
-        if values.code == "gone":
+        if values.code == ErrorCode.GONE:
             return request  # the lookup that follows reports it
         await request.close()
         raise Unprepared(FailureClass.TRANSIENT, values.code, values.retry_after_s)

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import BASE_CHANGED, CannotTell, Present, Receipt, require_value
@@ -74,7 +75,7 @@ async def _find_target_post(ports: Ports, context: StepContext) -> Receipt | tup
     allowed = await site.can_publish_pages() if params.post_type == "page" else True
     if allowed is not True:
         detail = f'The WordPress account for site "{params.site}" cannot publish pages. Give it the Editor role.'
-        return allowed or (CheckFinding(code="cannot_edit_pages", where="post_type", detail=detail),)
+        return allowed or (CheckFinding(code=ErrorCode.CANNOT_EDIT_PAGES, where="post_type", detail=detail),)
     if params.post_id is None:
         return await _find_by_slug(site, params) if params.mode is PublishMode.TAKE_OVER else ()
     deleted = await is_deleted(ports, context)
@@ -82,7 +83,7 @@ async def _find_target_post(ports: Ports, context: StepContext) -> Receipt | tup
         return deleted
     stale_s = site.bounds.stale_s
     if deleted and stale_s and context.attempt_number == 1:  # a lagging replica does not have a new post yet
-        return CannotTell(code="gone", retry_after_s=stale_s)
+        return CannotTell(code=ErrorCode.GONE, retry_after_s=stale_s)
     if deleted and params.edit is not None:
         return (CheckFinding(code=BASE_CHANGED, where="base_version", detail="The post was deleted in WordPress."),)
     if deleted:
@@ -93,7 +94,7 @@ async def _find_target_post(ports: Ports, context: StepContext) -> Receipt | tup
             f"Version {params.version} was already published and its {params.post_type} still exists in WordPress. "
             f"To change it, propose version {params.version + 1}."
         )
-        return (CheckFinding(code="still_published", where="repeat_of", detail=detail),)
+        return (CheckFinding(code=ErrorCode.STILL_PUBLISHED, where="repeat_of", detail=detail),)
     return await _check_planned_post(site, params, params.post_id) if params.shared else ()
 
 
@@ -154,9 +155,9 @@ FIND_EXISTING_POST: Final[CheckGate[Ports]] = CheckGate(
     when=lambda params: params["mode"] != PublishMode.FIRST or params.get("post_type") == "page",
     ends=frozenset(
         {
-            "cannot_edit_pages",
+            ErrorCode.CANNOT_EDIT_PAGES,
             "nothing_to_take_over",
-            "still_published",
+            ErrorCode.STILL_PUBLISHED,
             "ambiguous_slug",
             "not_a_draft",
             "post_scheduled",

@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from html import unescape
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Article, Ports, WordPress
@@ -58,7 +59,9 @@ from execution.text.outline import parse_outline
 PROBLEMS_SHOWN_MAX: Final = 3
 _NEXT_PAGE: Final = "<!--nextpage-->"
 """WordPress serves only the content before this comment at the post's own URL."""
-_WORTH_RETRYING: Final = frozenset({"connection_lost", "http_500", "http_502", "http_503"})
+_WORTH_RETRYING: Final = frozenset(
+    {ErrorCode.CONNECTION_LOST, ErrorCode.HTTP_500, ErrorCode.HTTP_502, ErrorCode.HTTP_503}
+)
 _CAUSES: Final = {
     "only_cached": "a cache serves an older copy and cannot be bypassed",
     "other_host": "it is on, or redirects to, a host other than the site's url and public_url in remit.toml",
@@ -297,7 +300,11 @@ async def _previous_content(ports: Ports, params: PublishParams) -> str:
 def _with_unreachable_page(seen: Present, url: str, code: str, before: Receipt | None) -> Present:
     """A page that was never reachable may be private or not built yet. One that has disappeared is drift."""
     cause = _CAUSES.get(code) or code.replace("http_", "HTTP ").replace("_", " ")
-    if code in ("http_404", "http_410") and before is not None and before.data.get("page") in ("verified", "cached"):
+    if (
+        code in (ErrorCode.HTTP_404, ErrorCode.HTTP_410)
+        and before is not None
+        and before.data.get("page") in ("verified", "cached")
+    ):
         return _with_page_differences(seen, url, [f"It now returns {cause}."])
     return _with_receipt_data(
         seen, page="unreachable", page_detail=f"The public page {url} could not be checked: {cause}."

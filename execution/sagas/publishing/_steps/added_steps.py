@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from html import unescape
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import ArticleFacts
 from execution.core._plans.added_steps import Occasion
 from execution.core.command import StepContext
@@ -142,7 +143,7 @@ async def _change_by_withdrawal(ports: Ports, context: StepContext) -> _Change |
     params = context.params
     post = await site_of(ports, context).field_values(post_id=params["post_id"])
     if isinstance(post, CannotTell):
-        if post.code != "gone":
+        if post.code != ErrorCode.GONE:
             return post
         post = {"status": _PUBLIC, "protected": False}  # its URL has gone too, which the steps should still report
     return _Change(

@@ -17,6 +17,7 @@ from dataclasses import replace
 from html import unescape
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports
@@ -42,7 +43,7 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         return context.revision
     values = await site.field_values(post_id=draft.resource_id)
     if isinstance(values, CannotTell):
-        return context.revision if values.code == "gone" else values
+        return context.revision if values.code == ErrorCode.GONE else values
     if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "draft"):
         return context.revision
     search_stamps = recorded_stamps(context, DRAFT)

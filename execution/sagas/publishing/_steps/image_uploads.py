@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Receipt, Unsent, require_value
@@ -171,8 +172,8 @@ class ImageUpload:
         if isinstance(seen, Foreign) and not context.unproven and was_kept(context, TRASH_DRAFT):
             return kept_draft_result(image)
         own_draft_remains = DRAFT in context.receipts and TRASH_DRAFT not in context.receipts
-        if isinstance(seen, Foreign) and seen.code == "in_use" and own_draft_remains:
-            return CannotTell(code="in_use")
+        if isinstance(seen, Foreign) and seen.code == ErrorCode.IN_USE and own_draft_remains:
+            return CannotTell(code=ErrorCode.IN_USE)
         return accept_missing_with_receipt(seen, context, self.compensation_name)
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition
 from execution.core.outcomes import Foreign, LookupResult, Present, require_value
@@ -77,7 +78,7 @@ async def _find_staged(ports: Ports, context: StepContext) -> LookupResult:
     if RECORD in context.receipts:
         return await _find_published(ports, context)
     seen = await publications_table(ports).observe(key=record_key(context), status="staged")
-    if isinstance(seen, Foreign) and seen.code == "already_published" and seen.receipt is not None:
+    if isinstance(seen, Foreign) and seen.code == ErrorCode.ALREADY_PUBLISHED and seen.receipt is not None:
         return Present(receipt=seen.receipt)
     return seen
 

@@ -18,6 +18,7 @@ from difflib import SequenceMatcher
 from itertools import accumulate
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding, CheckGate, LookupContract, StepDefinition
 from execution.core.events import canonical
@@ -231,7 +232,11 @@ async def _find_attached(ports: Ports, context: StepContext) -> LookupResult:
     if not isinstance(seen, Present):
         return seen
     if not seen.complete:
-        return Absent() if seen.mendable else Foreign(code="changed", receipt=seen.receipt, difference=seen.difference)
+        return (
+            Absent()
+            if seen.mendable
+            else Foreign(code=ErrorCode.CHANGED, receipt=seen.receipt, difference=seen.difference)
+        )
     data = {"status": "attached", REPLACES_VERSION: publication_receipt(context).version}
     data |= {STAMPS: str(seen.receipt.data[STAMPS])} if STAMPS in seen.receipt.data else {}
     return Present(

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from html import unescape
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, OnRefused, StepDefinition, ThreeWayComparison
 from execution.core.outcomes import (
@@ -58,7 +59,7 @@ SYSTEM: Final = "wordpress"
 TRASH_DRAFT: Final = "TRASH_WORDPRESS_DRAFT"
 TRASH_STAGED: Final = "TRASH_STAGED_DRAFT"
 DRAFT_OPERATION: Final = "draft"
-DRAFT_CHANGED: Final = "draft_changed"
+DRAFT_CHANGED: Final = ErrorCode.DRAFT_CHANGED
 
 _BY_MARKER: Final = LookupContract(
     strength="strong",
@@ -102,7 +103,7 @@ async def look_up_draft(ports: Ports, context: StepContext, marker_: str, known_
     params = resolved_params(context)
     article = await article_of(ports, context)
     seen = await site_of(ports, context).observe_draft(marker=marker_, article=article, known_id=known_id)
-    if isinstance(seen, Foreign) and seen.code == "slug_taken" and seen.receipt is not None:
+    if isinstance(seen, Foreign) and seen.code == ErrorCode.SLUG_TAKEN and seen.receipt is not None:
         return Absent() if seen.receipt.resource_id == params.post_id else seen
     return seen
 
@@ -129,9 +130,14 @@ async def _find_draft(ports: Ports, context: StepContext) -> LookupResult:
     published = context.receipts.get(PUBLISH)
     if known is None and published is not None and isinstance(seen, Foreign) and seen.receipt is not None:
         return Present(receipt=published) if seen.receipt.resource_id == published.resource_id else seen
-    if isinstance(seen, Foreign) and seen.code == "slug_taken" and context.params.get("exact") and not context.unproven:
+    if (
+        isinstance(seen, Foreign)
+        and seen.code == ErrorCode.SLUG_TAKEN
+        and context.params.get("exact")
+        and not context.unproven
+    ):
         return await _defer_slug_clash(ports, context, seen)
-    if known is None and isinstance(seen, Foreign) and seen.code == "trashed" and seen.receipt is not None:
+    if known is None and isinstance(seen, Foreign) and seen.code == ErrorCode.TRASHED and seen.receipt is not None:
         return Present(receipt=seen.receipt) if await _is_published_without_draft(ports, context) else seen
     if known is not None and TRASH_STAGED in context.receipts and resolved_params(context).mode not in NEW_POST:
         return _lookup_after_trashing(seen, known)
@@ -155,7 +161,7 @@ async def _find_duplicates_of_deleted(ports: Ports, context: StepContext, draft:
     """Search by the marker alone, because a missing post with the known ID would hide a late duplicate."""
     seen = await look_up_draft(ports, context, context.marker, None)
     if isinstance(seen, Absent | Foreign):
-        seen = Foreign(code="gone")
+        seen = Foreign(code=ErrorCode.GONE)
     return seen if TRASH_DRAFT in context.receipts else _lookup_after_trashing(seen, draft)
 
 
@@ -193,7 +199,7 @@ async def _is_published_without_draft(ports: Ports, context: StepContext) -> boo
 def _lookup_after_trashing(seen: LookupResult, draft: Receipt) -> LookupResult:
     """Interpret a lookup made after this saga trashed its draft. Any other marked draft is a duplicate."""
     match seen:
-        case Foreign(code="trashed" | "gone"):
+        case Foreign(code=ErrorCode.TRASHED | ErrorCode.GONE):
             return Present(receipt=draft)
         case Present(receipt=receipt, rows=rows) if receipt.resource_id != draft.resource_id:
             return Present(receipt=draft, rows=rows + 1, unedited=seen.unedited)
@@ -349,7 +355,7 @@ async def _find_publication(ports: Ports, context: StepContext) -> LookupResult:
         if deleted is not True:  # restored from the trash: publishing would make a second post
             return deleted or Foreign(code="post_restored")
     if isinstance(seen, Absent) and seen.receipt and _is_foreign_to_new_draft(context, seen.receipt):
-        return Foreign(code="changed", receipt=seen.receipt)
+        return Foreign(code=ErrorCode.CHANGED, receipt=seen.receipt)
     seen = await with_public_page(ports, context, await with_stale_head(ports, context, seen))
     return await with_former_address(ports, context, seen)
 
@@ -392,7 +398,7 @@ async def _find_by_marker_or_slug(ports: Ports, context: StepContext) -> LookupR
     match seen:
         case Present(receipt=post):
             expected = _unpublished_version(post)
-        case Foreign(code="slug_taken", receipt=Receipt() as post):
+        case Foreign(code=ErrorCode.SLUG_TAKEN, receipt=Receipt() as post):
             expected = ""
         case _:
             return seen if isinstance(seen, CannotTell) else Absent()

@@ -12,6 +12,7 @@ from typing import Annotated, Final
 import typer
 
 from _remit import files
+from _remit.error_codes import ErrorCode
 from server.exits import CommandFailed, ExitCode
 
 UrlOption = Annotated[
@@ -97,4 +98,4 @@ def _read_source(source: str) -> str:
 
 
 def _usage_error(problem: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", problem, fix, ExitCode.USAGE)
+    return CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)

@@ -6,6 +6,7 @@ import asyncio
 
 import typer
 
+from _remit.error_codes import ErrorCode
 from server.cli._run.processes import bind_listener
 from server.cli.options import HomeOption, JsonOption
 from server.exits import CommandFailed, ExitCode
@@ -30,7 +31,9 @@ def router(home: HomeOption = None, as_json: JsonOption = False) -> None:
     config = load_config(home)
     settings = config.settings
     if not settings.team.is_shared:
-        raise CommandFailed("usage", "This server is not shared.", "Run `remit up --url URL` first.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "This server is not shared.", "Run `remit up --url URL` first.", ExitCode.USAGE
+        )
     listener = bind_listener(settings.team.host, settings.team.port, "[team] port in remit.toml")
     start_logging(config.log_level)
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from _remit.error_codes import ErrorCode
 from server._people.operator_config import edit_config
 from server._setup import init_home
 from server.cli._run.processes import bind_listener
@@ -51,14 +52,16 @@ def check_listen_address(host: str, port: int) -> None:
     except OSError as error:
         problem = f"Cannot listen on {host}, port {port}: {error.strerror}."
         fix = "Give --listen an address of this machine and a port above 1023."
-        raise CommandFailed("usage", problem, fix, ExitCode.USAGE) from None
+        raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE) from None
 
 
 def _team_sections(settings: Settings, url: str | None, listen: str | None, *, is_running: bool) -> Sections:
     team = settings.team
     public_url = team.url if url is None else parse_url(url)
     if public_url is None:
-        raise CommandFailed("usage", "--listen applies only to a shared server.", "Add --url URL.", ExitCode.USAGE)
+        raise CommandFailed(
+            ErrorCode.USAGE, "--listen applies only to a shared server.", "Add --url URL.", ExitCode.USAGE
+        )
     host, port = (team.host, team.port) if listen is None else parse_listen_address(listen)
     own_ports = _own_ports(settings)
     if port in own_ports:
