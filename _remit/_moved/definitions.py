@@ -568,7 +568,8 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.policy.risk": {
         "Least": "RiskMinimum",
         "RiskMinimum.people": "approvers_min",
-        "judged": "apply_four_eyes_rule",
+        "apply_four_eyes_rule": "execution.admission._insertion:apply_four_eyes_rule",
+        "judged": "execution.admission._insertion:apply_four_eyes_rule",
     },
     "execution.policy.signed_acts": {
         "answer": "ruling_payload",

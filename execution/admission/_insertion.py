@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from capabilities.issuer import RiskClass
 from execution.admission.new_saga import (
     PlannedProposal,
     admission_unit,
@@ -17,11 +18,11 @@ from execution.core.command import Command
 from execution.core.events import FactType
 from execution.core.identity import workflow_id
 from execution.core.unit_of_work import UnitOfWork
-from execution.policy import risk
+from execution.policy.risk import RiskMinimum
 from execution.ports import Clock, IdGenerator
-from execution.proposal import AcceptedProposal, IntakeRefused
+from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
 from execution.store._access import authority
-from execution.store._commands import artifacts, registry, requests
+from execution.store._commands import acts, artifacts, registry, requests
 from execution.store._commands.units import apply_unit
 from execution.store._sql.locking import admission_locks
 from execution.store.connection import Connection
@@ -33,11 +34,31 @@ CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
 def insert_command(conn: Connection, checked: PlannedProposal, clock: Clock, ids: IdGenerator) -> AcceptedProposal:
     """Store the content, cancel the commands that this one supersedes, and insert its saga and grant."""
     least = checked.intent.least(checked.plan.params)
-    checked = replace(checked, proposer=risk.apply_four_eyes_rule(conn, checked.proposer, checked.decision, least))
+    checked = replace(checked, proposer=apply_four_eyes_rule(conn, checked.proposer, checked.decision, least))
     _store_content(conn, checked, clock.now_ms())
     for root in checked.superseded:
         _supersede(conn, root, checked, clock.now_ms())
     return _insert_new_saga(conn, checked, clock.now_ms(), ids)
+
+
+def apply_four_eyes_rule(
+    conn: Connection, proposer: Proposer, decision: authority.StoredDecision | None, least: RiskMinimum
+) -> Proposer:
+    """Apply the four-eyes rule if the decision or configuration rates the risk as high.
+
+    The operators who opened the decision, issued the token or repeated the command cannot approve it. A repeat uses
+    no budget but still falls under the decision. A token fetched by a registered client is attributed only to the
+    decision's opener.
+    """
+    if proposer.operator:
+        decision = authority.find_decision(conn, proposer.decision_id)
+    if RiskClass.HIGH not in (least.risk, None if decision is None else decision.risk_class):
+        return proposer
+    opened_by = None if decision is None else decision.opened_by
+    set_in_motion_by = proposer.operator or acts.operator_of(conn, proposer.token_id)
+    chain = dict.fromkeys(filter(None, (*proposer.chain, opened_by, set_in_motion_by)))
+    approvals = max(proposer.approvals_required, least.approvals)
+    return replace(proposer, chain=tuple(chain), approvals_required=approvals)
 
 
 def locks_to_admit(incoming: PlannedProposal) -> tuple[str, ...]:

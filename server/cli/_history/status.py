@@ -250,10 +250,10 @@ async def _write_bundle_if_requested(
     at: Installation, view: CommandView, file: Path | None, *, with_content: bool
 ) -> dict[str, Any]:
     """Write a support bundle if requested, and return its JSON fields."""
-    from server.doctor.support_bundle import BundleExists, write_bundle
-
     if file is None:
         return {}
+    from server.doctor.support_bundle import BundleExists, write_bundle  # it imports all of the doctor's checks
+
     why = describe_command(view if with_content else replace(view, titled_name=view.name))
     try:
         names = await write_bundle(at, view, why, file, with_content=with_content)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from _remit import files
+from _remit.collector import end_start_up
 from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server.cli.options import HomeOption, JsonOption
@@ -55,6 +56,7 @@ def call(
     from server.cli._run.call_target import choose_target
     from server.transport._brief import brief_result
 
+    end_start_up()  # the interpreter would otherwise search all imported objects for garbage when it exits
     parsed = _parse_arguments(arguments)
     target = choose_target(home, url, token_file, ca)
     if not tool:
