@@ -23,6 +23,7 @@ from tests.benchmarks import (
     governed,
     history,
     large_registry,
+    last_release,
     overhead,
     pipelines,
     plans,
@@ -42,6 +43,8 @@ from tests.benchmarks.measure import fsync_ms
 SECTIONS = {
     "daily": daily.report,
     "approved": approved.report,
+    "cli": last_release.report_cli,
+    "trips": last_release.report_round_trips,
     "pipelines": pipelines.report,
     "publication": publication.report,
     "governed": governed.report,

@@ -116,8 +116,8 @@ class Dbos:
 
 
 @contextmanager
-def running(command, name):
-    child = Child(command, name.with_suffix(".log"))
+def running(command, name, **options):
+    child = Child(command, name.with_suffix(".log"), **options)
     try:
         yield child
     finally:

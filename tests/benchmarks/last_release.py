@@ -58,7 +58,7 @@ class ServedHome(governed.NotesHome):
 
     def status(self):
         done = subprocess.run(self.command("status", self._command_id), env=self._environment, capture_output=True)
-        assert done.returncode == ExitCode.AWAITING_APPROVAL, done.stderr
+        assert done.returncode == ExitCode.APPROVAL, done.stderr
 
     def call(self):
         assert self._call("query_command_status", command_id=self._command_id)["state"] == "AWAITING_APPROVAL"
