@@ -126,6 +126,13 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.engine.leased_saga:WorkerContext",
     ),
     "execution.engine.rulings": ("execution.core._calls.readings:STATE_UNCLEAR",),
+    "execution.policy.risk": (
+        "dataclasses:replace",
+        "execution.proposal:Proposer",
+        "execution.store._access.authority:",
+        "execution.store._commands.acts:",
+        "execution.store.connection:Connection",
+    ),
     "execution.sagas.publishing._planning.plan": (
         "execution.sagas.publishing._content.content:with_structured_data",
         "dataclasses:dataclass",
@@ -150,6 +157,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store._commands.acts:"),
     "execution.views.review_case": ("execution.core._calls.readings:STATE_UNCLEAR",),
     "execution.views.status": (
+        "execution.admission.history:load_object_state",
         "execution.views._change_requests:with_change_request",
         "execution.views._plans.group_status:with_group_status",
         "execution.views._readiness:with_plan_readiness",

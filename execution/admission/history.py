@@ -78,7 +78,15 @@ def _may_write_again(conn: Connection, root: Command) -> bool:
 
 def load_object_state(conn: Connection, tenant: str, workflow: str) -> ObjectState | None:
     """Return the object's current state, or None if no pivot has succeeded."""
-    newest = next(object_history.landed_pivots(conn, tenant, workflow), None)
+    return _state_left_by(next(object_history.landed_pivots(conn, tenant, workflow), None))
+
+
+def load_object_state_by_root(conn: Connection, root_id: str) -> ObjectState | None:
+    """Like `load_object_state` for this command's object, but the query can travel with those that load the command."""
+    return _state_left_by(object_history.newest_landed_pivot(conn, root_id))
+
+
+def _state_left_by(newest: Command | None) -> ObjectState | None:
     if newest is None:
         return None
     return ObjectState(

@@ -31,6 +31,7 @@ from execution.engine.throttle import SystemPaused
 from execution.ports import Ports
 from execution.ports._reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
 from execution.store._batches.idle_poll import IdlePoll
+from execution.store._batches.jobs import PrefetchingWork
 from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
 from execution.store.errors import StoreError
@@ -108,7 +109,7 @@ class ReadRunner:
         if not signalled:
             if self._idle.can_skip():
                 return []
-            waiting = await env.store.hot(lambda conn: reads.queued_read_ids(conn, now_ms, known))
+            waiting = await env.store.hot(PrefetchingWork(lambda conn: reads.queued_read_ids(conn, now_ms, known)))
             if not waiting:
                 self._idle.found_nothing()
                 return []

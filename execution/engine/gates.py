@@ -55,7 +55,8 @@ from execution.policy._draft_rules import saves_draft
 from execution.policy._schedules import signed_terms
 from execution.policy._size_limits import REASON_FIELD
 from execution.policy._write_limits import OUTSIDE_ACCESS
-from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn
+from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, withdrawal_queries
+from execution.store._batches.read_ahead import prefetching
 from execution.store._commands import artifacts
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
@@ -383,7 +384,8 @@ async def check_approval_not_withdrawn(drive: LeasedSaga, command_id: str) -> No
     if approval_problem(approval, drive.saga, drive.env.approvers) is not None:
         return  # the signatures are judged by `check_approval`, which runs later
     # A signature still verifies after a withdrawal, so only the chain of events can show one.
-    if await drive.env.store.read_for_fence(partial(is_withdrawn, approval=approval)):
+    check = prefetching(partial(is_withdrawn, approval=approval), partial(withdrawal_queries, approval=approval))
+    if await drive.env.store.read_for_fence(check):
         _LOG.warning("the approval %s of %s is not valid: taken_back", approval.approval_id, approval.root_id)
         raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, ("taken_back",))
 

@@ -337,7 +337,7 @@ class Worker:
                 restrictions.read_snapshot(conn),
             )
 
-        due_sagas, active_pauses, snapshot = await self._store.hot(read_due_work)
+        due_sagas, active_pauses, snapshot = await self._store.hot(PrefetchingWork(read_due_work))
         self.env.pace.adopt_pauses(active_pauses)
         await restrictions.apply_snapshot(snapshot, self._store, now_ms)
         for due in due_sagas:

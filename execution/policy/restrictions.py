@@ -151,10 +151,8 @@ class RestrictionCache:
 
     def read_snapshot(self, conn: Connection) -> RestrictionSnapshot:
         """Read the restrictions in force, and the signed acts too if the restrictions changed."""
-        revision, there = (
-            authority.restrictions_revision(conn),
-            frozenset(r.scope for r in authority.restrictions(conn)),
-        )
+        there = frozenset(r.scope for r in authority.restrictions(conn))
+        revision = authority.restrictions_revision(conn)  # last, because a rehearsal ends here
         same = revision == self._revision and self._standing.keys() <= there
         return RestrictionSnapshot(revision=revision, in_force=there, signed=None if same else restriction_acts(conn))
 

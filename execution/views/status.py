@@ -14,7 +14,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
-from execution.admission.history import ObjectState, load_object_state
+from execution.admission.history import ObjectState, load_object_state_by_root
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
@@ -38,6 +38,7 @@ from execution.core.states import (
     State,
 )
 from execution.policy.approvers import approvers_needed, approvers_so_far, rule_name
+from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Clock, Ports
 from execution.proposal import (
     ApprovalView,
@@ -48,13 +49,14 @@ from execution.proposal import (
     StepView,
     WaitingFor,
 )
+from execution.store._access import authority
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._batches.read_ahead import prefetched, rehearsed_queries
-from execution.store._commands import attachments, registry
+from execution.store._commands import acts, attachments, journal, registry
 from execution.store._objects import history as object_history
 from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
-from execution.store.incarnation import installation_of
+from execution.store.incarnation import clock_high_ms, installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views._connector_status import is_connector_call, with_connector_status
@@ -82,7 +84,7 @@ from execution.views.outages import with_outage_advice
 from execution.views.presenter import Findings
 from execution.views.summary import SagaSummary, describe_later_change, is_replaced, shown_state, summarize_saga
 from execution.views.titles import command_title
-from execution.views.wait_reason import RaisedBlocker, read_blockers, updated_ms, waiting_for
+from execution.views.wait_reason import BLOCKER_EVENTS, RaisedBlocker, read_blockers, updated_ms, waiting_for
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
 PUBLISHED: Final = "published"
@@ -102,6 +104,7 @@ class StatusReader:
 
         def prefetch(conn: Connection) -> None:
             registry.find(conn, command_id)
+            _prefetch_wait(conn, command_id)
             _prefetch_saga(conn, command_id)
 
         def read_journal(conn: Connection) -> CommandView | None:
@@ -318,21 +321,30 @@ class StatusReader:
         return with_preview_progress(conn, view, saga, self._clock.now_ms())
 
 
+def _prefetch_wait(conn: Connection, root_id: str) -> None:
+    """Make the queries of `read_blockers` and `approve_by_ms`."""
+    journal.events_of_types(conn, root_id, BLOCKER_EVENTS)
+    authority.find_grant(conn, root_id)
+    acts.acts_on_subject(conn, root_id, REAUTHORIZE)
+    clock_high_ms(conn)
+
+
 def _prefetch_saga(conn: Connection, root_id: str) -> None:
+    load_object_state_by_root(conn, root_id)
     attachments.newest_digests(conn, root_id)
     installation_of(conn)
     registry.load_saga(conn, root_id)  # last, because a rehearsal ends when it finds no saga
 
 
 def _prefetch_listed_saga(root: Command, conn: Connection) -> None:
-    load_object_state(conn, root.tenant, root.workflow_id)
-    read_blockers(conn, root)
+    if root.blocked_by and not root.is_terminal:
+        _prefetch_wait(conn, root.command_id)
     _prefetch_saga(conn, root.command_id)
 
 
 def _current_object_state(conn: Connection, saga: SagaState) -> ObjectState | None:
     """Return the state of the saga's object, which names the command whose effect it now shows."""
-    object_state = load_object_state(conn, saga.root.tenant, saga.root.workflow_id)
+    object_state = load_object_state_by_root(conn, saga.root.command_id)
     if object_state is None:
         return None
     successor_id = replaced_by(conn, saga)

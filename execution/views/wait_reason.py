@@ -21,6 +21,7 @@ from execution.text.timestamps import format_timestamp
 from execution.views.outages import waiting_for_system
 from execution.views.summary import SagaSummary
 
+BLOCKER_EVENTS: Final = (FactType.BLOCKED, FactType.UNBLOCKED)
 _ENDS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
         Blocker.HELD: ("the end of a pause or freeze", "an operator"),
@@ -48,7 +49,7 @@ def read_blockers(conn: Connection, root: Command) -> Mapping[Blocker, RaisedBlo
     if root.is_terminal or not root.blocked_by:
         return {}
     raised: dict[Blocker, RaisedBlocker] = {}
-    for event in journal.events_of_types(conn, root.command_id, (FactType.BLOCKED, FactType.UNBLOCKED)):
+    for event in journal.events_of_types(conn, root.command_id, BLOCKER_EVENTS):
         body = json.loads(event.body)
         if event.type is FactType.BLOCKED:
             raised[Blocker(body["blocker"])] = _raised_blocker(event.at_ms, body)

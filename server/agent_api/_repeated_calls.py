@@ -17,6 +17,7 @@ from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_c
 from execution.core._calls.objects import is_title_hash
 from execution.core.command import Command
 from execution.proposal import GroupCall, Proposal, Proposer
+from execution.store._batches.jobs import PrefetchingWork
 from execution.store.connection import Connection
 from server.agent_api._reads import ReadService
 from server.agent_api._write_checks import read_writes
@@ -39,7 +40,8 @@ class RepeatedCalls:
 
     async def review(self, proposal: Proposal, proposer: Proposer) -> tuple[Proposal, Duplicate | None]:
         """Return the proposal to admit, and what to tell the agent if it remains a duplicate."""
-        proposal, newest, earlier = await self.reads.store.read(partial(self._after_expiry, proposal, proposer))
+        find_earlier = PrefetchingWork(partial(self._after_expiry, proposal, proposer))
+        proposal, newest, earlier = await self.reads.store.read(find_earlier)
         duplicate = None
         is_gone = False
         if newest is not None and earlier is not None and proposal.repeat_of is None:

@@ -42,6 +42,7 @@ from execution.integrity.checkpoint import (
 from execution.integrity.inclusion import IncludedEvent, build_proof_document
 from execution.policy.restrictions import freeze_everything
 from execution.store._batches.idle_poll import IdlePoll
+from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import journal
 from execution.store._commands.leaves import MerkleLeaf
 from execution.store.connection import Connection
@@ -343,7 +344,7 @@ async def _wait_until_due(at: Installation, position: int, every_s: float, idle:
         if idle.can_skip():
             continue
         with suppress(StoreError):  # the next export reports it
-            events, pivot = await at.store.read(lambda conn: journal.activity_since(conn, position))
+            events, pivot = await at.store.read(PrefetchingWork(partial(journal.activity_since, after=position)))
             if pivot or events >= EVENTS_MAX:
                 return
             idle.found_nothing()

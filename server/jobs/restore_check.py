@@ -1,4 +1,9 @@
-"""Keeps checking a PostgreSQL journal for a restore or failover, and recovers it without a restart."""
+"""Keeps checking a PostgreSQL journal for a restore or failover, and recovers it without a restart.
+
+No write relies on this check to notice a new server, because every write transaction compares the server itself. The
+check answers roll calls, starts the recovery, keeps the home's record and the list of synchronous standbys at most a
+second old, and applies erasures. It therefore runs every second, and finds out in one read whether there is work.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +17,12 @@ from typing import Final
 
 from execution.ports import Clock, IdGenerator
 from execution.store import incarnation
+from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import artifacts
 from execution.store._drivers import history
 from execution.store._maintenance import erased
+from execution.store._sql.statements import fetch_each
+from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.writer import Store
 from server.configuration.loader import Config
@@ -37,15 +45,40 @@ class RestoreCheck:
 
     async def run(self) -> None:
         """Check once, and recover the journal if it may have lost commits. Raises StoreError."""
+        due = await self._due_upkeep()
+        if due is history.DueUpkeep.NOTHING:
+            return
+        if due is history.DueUpkeep.CHECK_IN:
+            await self._check_in()
+        with suppress(StoreUnavailable):  # only a worker needs a writable home, and its heartbeat reports the error
+            await incarnation.raise_high_water(self.store)
+
+    async def _due_upkeep(self) -> history.DueUpkeep:
+        guard = history.GUARDS[self.store.engine]
+        if guard.fingerprint is None:  # the process has just started, or has refused this server
+            return history.DueUpkeep.CHECK_IN
+
+        def read_journal(conn: Connection) -> history.DueUpkeep:
+            due = history.due_upkeep(conn, guard)
+            if (guard.generation, erased.shared_count(conn)) != self.erasures:
+                return history.DueUpkeep.CHECK_IN
+            return due
+
+        def prefetch(conn: Connection) -> None:
+            fetch_each(conn, history.upkeep_queries(guard))
+            erased.shared_count(conn)
+
+        return await self.store.hot(PrefetchingWork(read_journal, prefetch))
+
+    async def _check_in(self) -> None:
         found = await incarnation.check_in(self.store)
         if found.lost:
             await self._recover_after_restore(found.lost)
+            self.erasures = None  # `found` still has the generation from before the restore
         erasures = (found.generation, await self.store.hot(erased.shared_count))
         if erasures != self.erasures:
             await self._reapply_erasures()
             self.erasures = erasures
-        with suppress(StoreUnavailable):  # only a worker needs a writable home, and its heartbeat reports the error
-            await incarnation.raise_high_water(self.store)
 
     @asynccontextmanager
     async def repeating(self) -> AsyncIterator[None]:

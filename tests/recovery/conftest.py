@@ -25,6 +25,7 @@ class Host:
     at: Installation
     world: World
     desk: Desk
+    checker: restore_check.RestoreCheck
 
     async def approved(self, name="article"):
         """Return a command that has yet to publish its article and send its e-mail."""
@@ -33,7 +34,7 @@ class Host:
         return command_id
 
     async def check(self):
-        await restore_check.RestoreCheck(self.at.config, self.at.store, self.at.clock, self.at.ids).run()
+        await self.checker.run()
 
     async def is_frozen(self):
         return bool(await self.at.store.hot(authority.restrictions))
@@ -67,7 +68,10 @@ class Hosts:
             worker = at.worker(replace(world.ports, artifacts=StoredArtifacts(at.store)), MemoryBus())
             process = Process(at.store, worker, at.intake(), at.operations(), at.status, changed=False)
             await incarnation.record_tick(at.store, now_ms=real.clock.now_ms(), vouched_ms=0)
-            yield Host(real, replace(world, first=process), desk)
+            checker = restore_check.RestoreCheck(real.config, real.store, real.clock, real.ids)
+            if real.config.uses_postgresql:
+                await checker.run()  # the first check does everything, and later ones must notice what is due
+            yield Host(real, replace(world, first=process), desk, checker)
 
     async def start(self, name):
         return await self._stack.enter_async_context(self.running(name))

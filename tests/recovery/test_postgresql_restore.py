@@ -105,8 +105,9 @@ async def test_vacuum_restart_and_synchronous_failover_need_no_operator(pg, host
     pg.sql("VACUUM (FULL, FREEZE) host_marks, store_meta, events, commands", "journal")
     pg.restart()
     assert (await a.world.settle(first)).state == "SUCCESS"
-    replicate(pg, synchronous=True)
     await a.check()
+    replicate(pg, synchronous=True)
+    await a.check()  # only the standbys have changed
     pg.crash()
     pg.spare.promote()
     monkeypatch.setattr(history, "ROLL_CALL_MS", 500)  # `a` never answers

@@ -270,7 +270,7 @@ def restricted_scopes(conn: Connection, scopes: tuple[str, ...]) -> tuple[str, .
 
 def restrictions_revision(conn: Connection) -> int:
     """Return a counter that increases whenever a restriction is imposed or lifted."""
-    return int(_REVISION.first(conn)[0])
+    return int(_REVISION.one(conn)[0])
 
 
 def _increment_authority_revision(conn: Connection) -> None:

@@ -7,9 +7,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
 from sqlalchemy import Connection
+from sqlalchemy.exc import NoResultFound
 
 from execution.store._batches.jobs import PrefetchingWork, StoreJob, call_job
 from execution.store._sql import bulk
@@ -17,6 +18,7 @@ from execution.store._sql.statements import fetch_each
 from execution.store.connection import Statement
 from execution.store.errors import CommandNotFound
 
+T = TypeVar("T")
 Results = dict[Statement, list[Any]]
 
 
@@ -96,12 +98,19 @@ def prefetched(conn: Connection, queries: Callable[[], Sequence[Statement]]) -> 
         yield
 
 
+def prefetching(
+    work: Callable[[Connection], T], queries: Callable[[Connection], Sequence[Statement]]
+) -> PrefetchingWork[T]:
+    """Return the work with a list of its queries, for a function that would make other ones on empty tables."""
+    return PrefetchingWork(work, lambda conn: fetch_each(conn, queries(conn)))
+
+
 def rehearsed_queries(conn: Connection, rehearsals: Iterable[Callable[[Connection], object]]) -> list[Statement]:
-    """Return the distinct queries that the functions make if every table is empty."""
+    """Return the distinct queries that the functions make if every table is empty, until each needs a row."""
     queries: Results = {}
     with answering_from_prefetch(conn, lambda query: queries.setdefault(query, [])):
         for rehearsal in rehearsals:
-            with suppress(CommandNotFound):
+            with suppress(CommandNotFound, NoResultFound):
                 rehearsal(conn)
     return list(queries)
 

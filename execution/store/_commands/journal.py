@@ -179,7 +179,7 @@ def count_events(conn: Connection) -> int:
 
 def activity_since(conn: Connection, after: int) -> tuple[int, bool]:
     """How many events came after a position, and whether a saga reached its pivot or its end in them."""
-    events, found = _ACTIVITY.first(conn, FactType.PHASE_CHANGED.value, after)
+    events, found = _ACTIVITY.one(conn, FactType.PHASE_CHANGED.value, after)
     return events, bool(found)
 
 

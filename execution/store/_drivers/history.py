@@ -22,7 +22,7 @@ import threading
 from asyncio import Task
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, fields, replace
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from typing import Any, Final, Generic, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -61,6 +61,9 @@ _RAISE_MARK: Final = f"""
     INSERT INTO host_marks AS old VALUES (%s, 1, CASE WHEN %s THEN {_NOW} ELSE 0 END) ON CONFLICT (host)
     DO UPDATE SET serial = old.serial + %s, worked_ms = greatest(old.worked_ms, excluded.worked_ms) RETURNING serial
 """  # noqa: S608 (only constants)
+_WITNESS: Final = "SELECT (SELECT witness FROM store_meta)"
+_SERIAL: Final = "SELECT coalesce((SELECT serial FROM host_marks WHERE host = %s), 0)"
+_MAY_STAT_FILES: Final = "SELECT has_function_privilege(to_regprocedure('pg_stat_file(text, boolean)'), 'execute')"
 _PROGRESS: Final = "SELECT concat((SELECT max(position) FROM events), ':', (SELECT revision FROM authority))"
 
 
@@ -70,6 +73,16 @@ class SynchronousStandbys(StrEnum):
     NONE = "none"
     SOME = "some"
     ALL = "all"
+
+
+class DueUpkeep(Enum):
+    """What a process has to do about its journal's history."""
+
+    NOTHING = auto()
+    MARK = auto()
+    """The journal has advanced beyond the home's record."""
+    CHECK_IN = auto()
+    """The server or the witness has changed, a roll call is open, or commits may be missing."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,7 +236,7 @@ def _may_lack_commits(conn: Connection, known: ServerWitness, server: ServerWitn
 
 def is_behind(conn: Connection, record: HighWaterRecord) -> bool:
     """Return whether the record proves that the database has lost a commit."""
-    serial = conn.execute(select(H.serial).where(H.host == record.host)).scalar() or 0
+    ((serial,),) = fetch(conn, _SERIAL, (record.host,))
     return serial < record.serial or stored_witness(conn).generation < record.generation
 
 
@@ -244,6 +257,28 @@ def check_in(conn: Connection, high_water: HighWaterFile, *, save: bool) -> tupl
     if save and found != known:
         _save_witness(conn, found)
     return found, found != known
+
+
+def due_upkeep(conn: Connection, guard: HistoryGuard) -> DueUpkeep:
+    """Make the comparisons of `write_refusal`, `check_in` and `raise_mark` without acting on them.
+
+    A snapshot can be older than the home's record, and then looks like a loss. That only makes a check-in due, whose
+    own transaction decides.
+    """
+    if fetch(conn, _FINGERPRINT) != guard.fingerprint:
+        return DueUpkeep.CHECK_IN
+    found, is_new = check_in(conn, guard.high_water, save=False)
+    if is_new or found.lost or found.absent:
+        return DueUpkeep.CHECK_IN
+    if _is_unmarked(guard, _fetch_value(conn, _PROGRESS)):
+        return DueUpkeep.MARK
+    return DueUpkeep.NOTHING
+
+
+def upkeep_queries(guard: HistoryGuard) -> list[Statement]:
+    """Return the queries that `due_upkeep` makes on an unchanged server, except the count of synchronous standbys."""
+    constant = (_FINGERPRINT, _WITNESS, _SERVER, _MAY_STAT_FILES, _PROGRESS)
+    return [*((query, ()) for query in constant), (_SERIAL, (guard.high_water.read().host,))]
 
 
 def _answer_roll_call(conn: Connection, known: ServerWitness, server: ServerWitness, host: str) -> ServerWitness:
@@ -274,13 +309,18 @@ def raise_mark(conn: Connection, guard: HistoryGuard, *, worker: bool, force: bo
         guard.marking = None
     own, progress, is_raised = guard.high_water.own(), "", force
     if not force:
-        last, progress = guard.high_water.read(), _fetch_value(conn, _PROGRESS)
-        is_raised = (last.progress, last.generation) != (progress, guard.generation)
+        progress = _fetch_value(conn, _PROGRESS)
+        is_raised = _is_unmarked(guard, progress)
     if not is_raised and not worker:
         return None
     # A heartbeat before the roll call would make the other workers look inactive.
     ((serial,),) = fetch(conn, _RAISE_MARK, (own.host, worker and guard.permit is not None, int(is_raised)))
     return replace(own, generation=guard.generation, serial=serial, progress=progress) if is_raised else None
+
+
+def _is_unmarked(guard: HistoryGuard, progress: str) -> bool:
+    last = guard.high_water.read()
+    return (last.progress, last.generation) != (progress, guard.generation)
 
 
 def accept_server(conn: Connection, *, generation: int = 0, proven: bool = False) -> None:
@@ -311,7 +351,7 @@ def begin_generation(conn: Connection, record: HighWaterRecord) -> None:
 
 def stored_witness(conn: Connection) -> ServerWitness:
     """Return the stored witness. A missing or unreadable one matches no server."""
-    text = _fetch_value(conn, "SELECT (SELECT witness FROM store_meta)")
+    text = _fetch_value(conn, _WITNESS)
     try:
         data = json.loads(text)
         found = ServerWitness(**{each.name: data[each.name] for each in fields(ServerWitness) if each.name in data})
@@ -351,9 +391,7 @@ def _synchronous_standbys(conn: Connection, names: str, started_ms: int) -> Sync
 
 
 def _backup_label_s(conn: Connection, server: ServerWitness) -> int:
-    if not _fetch_value(
-        conn, "SELECT has_function_privilege(to_regprocedure('pg_stat_file(text, boolean)'), 'execute')"
-    ):
+    if not _fetch_value(conn, _MAY_STAT_FILES):
         return -1
     written_s = probes.probe_value(conn, probes.BACKUP_LABEL_S, server.started_ms)
     return -1 if written_s is None else int(written_s)

@@ -21,11 +21,12 @@ from execution.store import schema
 from execution.store._drivers import history
 from execution.store._drivers.engine import FILE_MODE, database_path
 from execution.store._drivers.high_water import give_to_owner
-from execution.store._sql.statements import insert_new
+from execution.store._sql.statements import CompiledQuery, insert_new
 from execution.store.errors import StoreUnavailable
 
 FILE_NAME: Final = "remit.db.erased"
 A = schema.ARTIFACTS.c
+_COUNT: Final = CompiledQuery(select(func.count()).select_from(schema.ERASURES))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,7 +57,7 @@ def sync_erasures(conn: Connection) -> tuple[ErasureRecord, ...]:
 
 def shared_count(conn: Connection) -> int:
     """Return how many erasures the database lists."""
-    return conn.execute(select(func.count()).select_from(schema.ERASURES)).scalar_one()
+    return int(_COUNT.one(conn)[0])
 
 
 def _erasures_in_database(conn: Connection) -> set[ErasureRecord]:

@@ -42,13 +42,23 @@ _UNFINISHED: Final = select(schema.COMMANDS).where(*_OF_OBJECT, text(schema._UNF
 """The order is that of the right index. Before the table is first analyzed, PostgreSQL could choose another."""
 _READ_UNFINISHED: Final = CompiledQuery(_UNFINISHED, *_NAMES)
 _LOCK_UNFINISHED: Final = CompiledQuery(_UNFINISHED.with_for_update(key_share=True), *_NAMES)
-_LANDED: Final = (
+_ANY_LANDED: Final = (
     select(schema.COMMANDS)
-    .where(*_OF_OBJECT, C.effect_class == text_constant(EffectClass.PIVOT), C.state == text_constant(State.SUCCESS))
+    .where(C.effect_class == text_constant(EffectClass.PIVOT), C.state == text_constant(State.SUCCESS))
     .order_by(*_NEWEST_FIRST)
     .limit(literal_column("1"))
 )
+_LANDED: Final = _ANY_LANDED.where(*_OF_OBJECT)
 _NEWEST_LANDED: Final = CompiledQuery(_LANDED, *_NAMES)
+_GIVEN: Final = schema.COMMANDS.alias("of_root").c
+_NEWEST_LANDED_BY_ROOT: Final = CompiledQuery(
+    _ANY_LANDED.where(
+        C.tenant == select(_GIVEN.tenant).where(_GIVEN.command_id == bindparam("root_")).scalar_subquery(),
+        C.workflow_id == select(_GIVEN.workflow_id).where(_GIVEN.command_id == bindparam("root_")).scalar_subquery(),
+    ),
+    "root_",
+    "root_",
+)
 _BEFORE: Final = tuple(f"{column.name}_before" for column in _ORDER)
 _LANDED_BEFORE: Final = CompiledQuery(
     _LANDED.where(
@@ -136,6 +146,12 @@ _WAS_STOPPED: Final = CompiledQuery(
 def unfinished_roots(conn: Connection, tenant: str, workflow: str, *, lock: bool = False) -> list[Command]:
     """Return the unfinished roots, in no order. With `lock`, no other process can change them in this transaction."""
     return [COMMAND.load(row) for row in (_LOCK_UNFINISHED if lock else _READ_UNFINISHED).rows(conn, tenant, workflow)]
+
+
+def newest_landed_pivot(conn: Connection, root_id: str) -> Command | None:
+    """Return the first of `landed_pivots` for this command's object. The command need not have been read yet."""
+    row = _NEWEST_LANDED_BY_ROOT.first(conn, root_id, root_id)
+    return None if row is None else COMMAND.load(row)
 
 
 def landed_pivots(conn: Connection, tenant: str, workflow: str) -> Iterator[Command]:

@@ -32,7 +32,7 @@ from sqlalchemy import (
     select,
     update,
 )
-from sqlalchemy.exc import DBAPIError
+from sqlalchemy.exc import DBAPIError, NoResultFound
 from sqlalchemy.sql.elements import ColumnElement
 
 from execution.core.command import Command
@@ -279,6 +279,13 @@ class CompiledQuery:
     def first(self, conn: Connection, *values: Any) -> Any:
         """The first row, None when there is none."""
         return next(iter(self.rows(conn, *values)), None)
+
+    def one(self, conn: Connection, *values: Any) -> Any:
+        """The row of a query that always has one. Raises NoResultFound, which ends a rehearsal (see `read_ahead`)."""
+        row = self.first(conn, *values)
+        if row is None:
+            raise NoResultFound("a row of the journal is missing")
+        return row
 
     def write(self, conn: Connection, *each: tuple[Any, ...]) -> int:
         """Execute the statement once per value tuple, and return the number of rows changed."""
