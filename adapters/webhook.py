@@ -2,7 +2,7 @@
 
     webhook-id          identifies the notification, so that the receiver can detect a duplicate
     webhook-timestamp   when the request was prepared; receivers reject old requests
-    webhook-signature   v1, then base64 of HMAC-SHA256 over `id.timestamp.body`
+    webhook-signature   v1, then base64 of HMAC-SHA256 over `id.timestamp.body`; one for each secret, with spaces
 
 The timestamp and signature are not part of the request digest. Like a password, they prove who is sending and not what
 is sent, so a retry has the same digest and a fresh timestamp.
@@ -11,6 +11,8 @@ is sent, so a retry has the same digest and a fresh timestamp.
     410              refused permanently
     429              refused, retried later
     anything else    Lost and never resent automatically: a receiver can do its work and then fail
+
+A failure carries the wait that its Retry-After header asks for, up to `RETRY_AFTER_MAX_S`.
 
 The URL must use HTTPS unless it is on this machine. The peer address is checked on the connection that is used, and a
 private address receives nothing unless the configuration allows it.
@@ -26,6 +28,8 @@ import json
 import math
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
+from email.utils import formatdate
 from typing import Any, Final, Literal
 from urllib.parse import urlsplit
 
@@ -33,7 +37,7 @@ from adapters import chat
 from adapters.transport.addresses import path_and_query
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
-from adapters.transport.responses import NoReply, Reply, classify_undocumented
+from adapters.transport.responses import NoReply, Reply, classify_undocumented, http_date, retry_after_s
 from adapters.transport.writes import WriteConnection
 from execution.core.outcomes import FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
@@ -43,6 +47,9 @@ from execution.ports import Severity, Symptom, WebhookEvent
 PREFIX: Final = "whsec_"
 SECRET_BYTES: Final = (24, 64)
 """The specification's limits."""
+_SECRET_FORMAT: Final = (
+    f"the signing secret must be {PREFIX} followed by base64 of {SECRET_BYTES[0]} to {SECRET_BYTES[1]} bytes"
+)
 BODY_BYTES_MAX: Final = 64 * 1024
 LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
 _FIXES: Final = {
@@ -54,6 +61,7 @@ _NTFY_TOPIC: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _CHAT_BODIES: Final = {"slack": chat.slack_body, "teams": chat.teams_body, "ntfy": chat.ntfy_body}
 _CHAT_REFUSALS: Final = {"slack": chat.slack_refusal, "teams": chat.teams_refusal, "ntfy": chat.ntfy_refusal}
 HEALTH_S: Final = 3.0
+RETRY_AFTER_MAX_S: Final = 3_600.0
 
 Format = Literal["standard", "slack", "teams", "ntfy"]
 
@@ -83,6 +91,8 @@ class _HealthCheckedReceiver(HttpSystem):
 class WebhookEndpoint:
     """One receiver. `secret` is the signing secret (`whsec_…`); it may be empty for Slack, Teams and ntfy.
 
+    While a secret is being replaced, `secret` has both with a space between them, and each signs every request.
+
     now: returns Unix seconds. private: allow a private network address. health_path: requested before each delivery, so
     that an outage is detected while nothing has been sent yet. headers: sent with every request.
     """
@@ -111,7 +121,9 @@ class WebhookEndpoint:
             raise ValueError("the webhook URL is malformed") from None
         if parts.fragment:
             raise ValueError("a webhook URL cannot have a fragment (#)")
-        self._key = _decode_secret(secret) if secret or body_format == "standard" else None
+        self._keys = [_decode_secret(each) for each in secret.split()]
+        if not self._keys and body_format == "standard":
+            raise ValueError(_SECRET_FORMAT)
         self._now, self._format = now, body_format
         self._path, self._members = path_and_query(url), {}
         if body_format == "ntfy":  # it takes JSON only at its root, with the topic in the body
@@ -155,15 +167,40 @@ class WebhookEndpoint:
         if len(body) > BODY_BYTES_MAX:
             raise Unprepared(FailureClass.BUSINESS, "event_too_large")
         headers = {"webhook-id": event.event_id, "webhook-timestamp": str(timestamp)}
-        if self._key is not None:
-            headers["webhook-signature"] = sign_delivery(self._key, event.event_id, timestamp, body)
+        if self._keys:
+            signatures = (sign_delivery(key, event.event_id, timestamp, body) for key in self._keys)
+            headers["webhook-signature"] = " ".join(signatures)
         return self._system.write(
             "POST",
             self._path,
             body,
-            judge=lambda reply: classify_delivery_response(reply, event.event_id, self._format),
+            judge=lambda reply: self._classify(reply, event.event_id),
             headers=headers,
         )
+
+    def _classify(self, reply: Reply, event_id: str) -> WriteOutcome:
+        outcome = classify_delivery_response(reply, event_id, self._format)
+        if isinstance(outcome, Landed):
+            return outcome
+        return replace(outcome, retry_after_s=_requested_wait_s(reply, self._now()))
+
+
+def _requested_wait_s(reply: Reply, now_s: float) -> float | None:
+    """Return the wait that Retry-After asks for, or None if it is missing, malformed or past.
+
+    Receivers are often small programs without a Date header, so a date is then measured against our own clock.
+    """
+    value = reply.headers.get("retry-after", "").strip()
+    if value.isascii() and value.isdigit():
+        return min(float(value), RETRY_AFTER_MAX_S) or None
+    sent_at = reply.headers.get("date")
+    if http_date(sent_at) is None:
+        sent_at = formatdate(now_s, usegmt=True)
+    # The oldest of HTTP's three date formats names no zone.
+    wait_s = retry_after_s(value, sent_at) or retry_after_s(f"{value} GMT", sent_at)
+    if wait_s is None:
+        return None
+    return min(wait_s, RETRY_AFTER_MAX_S)
 
 
 def encode_event(event: WebhookEvent, body_format: Format = "standard", **members: str) -> bytes:
@@ -196,6 +233,15 @@ def classify_delivery_response(reply: Reply, event_id: str, body_format: Format 
     return classify_undocumented(reply)
 
 
+def is_signing_secret(secret: str) -> bool:
+    """Whether the text is one secret in the specification's format."""
+    try:
+        _decode_secret(secret)
+    except ValueError:
+        return False
+    return True
+
+
 def _decode_secret(secret: str) -> bytes:
     """Decode a `whsec_…` secret. Raises ValueError without revealing it."""
     try:
@@ -204,5 +250,5 @@ def _decode_secret(secret: str) -> bytes:
         key = b""
     shortest, longest = SECRET_BYTES
     if not secret.startswith(PREFIX) or not shortest <= len(key) <= longest:
-        raise ValueError(f"the signing secret must be {PREFIX} followed by base64 of {shortest} to {longest} bytes")
+        raise ValueError(_SECRET_FORMAT)
     return key

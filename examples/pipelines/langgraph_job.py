@@ -32,6 +32,7 @@ running = asyncio.Lock()
 
 class Ticket(MessagesState):
     handled_commands: list[str]
+    last_event_ms: int
 
 
 @wrap_tool_call
@@ -45,7 +46,10 @@ async def name_the_ticket(request, call):
 def wait_for_outcome(ticket: Ticket) -> Command:
     event = interrupt("Waiting for Remit")
     print(event["request_id"], event["outcome"], flush=True)
-    update = {"handled_commands": [*ticket["handled_commands"], event["command_id"]]}
+    update = {
+        "handled_commands": [*ticket["handled_commands"], event["command_id"]],
+        "last_event_ms": event["occurred_at_ms"],
+    }
     if event["outcome"] == "changes_requested":
         update["messages"] = [("user", f"The approver asks for a change: {event['comment']}")]
         return Command(update=update, goto="propose")
@@ -57,7 +61,8 @@ async def receive(request: Request) -> Response:
         event = Webhook(environ["REMIT_WEBHOOK_SECRET"]).verify(await request.body(), request.headers)["data"]
     except WebhookVerificationError:
         return Response(status_code=401)
-    if event["done"] and event["request_id"]:
+    # An undo has the request ID of the command that it reverses, but is not the outcome of that ticket's proposal.
+    if event["done"] and event["request_id"] and not event["undoes"]:
         await resume(request.app.state.graph, event)
     return Response(status_code=204)
 
@@ -68,8 +73,14 @@ async def resume(graph: CompiledStateGraph, event: dict) -> None:
         state = await graph.aget_state(thread)
         if state.next and not state.interrupts:  # the last run failed or was killed
             await graph.ainvoke(None, thread)
-        if state.next and event["command_id"] not in state.values["handled_commands"]:  # an event can arrive twice
+        if state.next and is_news(event, state.values):
             await graph.ainvoke(Command(resume=event), thread)
+
+
+def is_news(event: dict, ticket: Ticket) -> bool:
+    """An event can arrive twice, and an attempt that Remit gave up on can arrive after a later event."""
+    is_duplicate = event["command_id"] in ticket["handled_commands"]
+    return not is_duplicate and event["occurred_at_ms"] >= ticket.get("last_event_ms", 0)
 
 
 async def start(graph: CompiledStateGraph, tickets: dict[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""Receives Remit's webhook, and keeps each outcome once in outcomes.db.
+"""Receives Remit's webhook, and keeps each request's outcomes in outcomes.db, once each and in order.
 
 pip install standardwebhooks
 python receiver.py
@@ -11,7 +11,27 @@ from os import environ
 from standardwebhooks import Webhook, WebhookVerificationError
 
 database = sqlite3.connect("outcomes.db", isolation_level=None)
-database.execute("CREATE TABLE IF NOT EXISTS outcomes (event_id PRIMARY KEY, request_id, outcome, comment)")
+database.execute(
+    "CREATE TABLE IF NOT EXISTS outcomes"
+    " (event_id PRIMARY KEY, request_id, command_id, outcome, comment, undoes, occurred_at_ms)"
+)
+
+
+def store(event_id: str, event: dict) -> bool:
+    """Return False for a duplicate, and for a delayed event that a later one of its request has overtaken."""
+    later = database.execute(
+        "SELECT 1 FROM outcomes"
+        " WHERE (request_id = :request_id OR command_id = :command_id) AND occurred_at_ms > :occurred_at_ms",
+        event,
+    )
+    if later.fetchone():
+        return False
+    inserted = database.execute(
+        "INSERT OR IGNORE INTO outcomes"
+        " VALUES (:event_id, :request_id, :command_id, :outcome, :comment, :undoes, :occurred_at_ms)",
+        {**event, "event_id": event_id},
+    )
+    return inserted.rowcount == 1
 
 
 class Receiver(BaseHTTPRequestHandler):
@@ -23,10 +43,11 @@ class Receiver(BaseHTTPRequestHandler):
             self.send_error(401)
             return
         # Store it before responding: Remit sends an event, with the same ID, until it is accepted.
-        row = (self.headers["webhook-id"], event["request_id"], event["outcome"], event["comment"])
-        if database.execute("INSERT OR IGNORE INTO outcomes VALUES (?, ?, ?, ?)", row).rowcount:
-            subject = f"undo of {event['undoes']}" if event["undoes"] else event["command_id"]
-            print(event["request_id"] or subject, event["outcome"], event["comment"] or event["url"] or "", flush=True)
+        if store(self.headers["webhook-id"], event):
+            words = [event["request_id"] or event["command_id"], event["outcome"], event["comment"] or event["url"]]
+            if event["undoes"]:
+                words.append(f"(undo of {event['undoes']})")
+            print(*filter(None, words), flush=True)
         self.send_response(204)
         self.end_headers()
 

@@ -9,12 +9,14 @@ from enum import StrEnum
 from typing import Final
 
 from capabilities.resources import AGENT_PREFIX
-from execution.core._calls.requests import request_id_of
+from execution._outcomes.requests import reported_request_id, undone_command
 from execution.core.command import SagaState
 from execution.core.events import length_prefixed
 from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.ports import WebhookEvent
 from execution.proposal import CommandView
+from execution.store._commands import outcome_queue, registry
+from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 
 ConsoleLink = Callable[[str, str], str | None]
@@ -64,6 +66,15 @@ class EventData:
     console_url: str | None = None
     url: str | None = None
     undoes: str | None = None
+    occurred_at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class OutcomeEvent:
+    """An event with its place among those of its request. `position` has the times of the event and of its command."""
+
+    message: WebhookEvent
+    position: tuple[int, int]
 
 
 def outcome_of(view: CommandView) -> Outcome | None:
@@ -93,14 +104,17 @@ def _final_outcome(view: CommandView) -> Outcome:
     return outcome
 
 
-def build_event(view: CommandView, saga: SagaState, link: ConsoleLink, comment: str | None) -> WebhookEvent | None:
-    """Return the event for this status, if it has one."""
-    outcome = outcome_of(view)
-    if outcome is None:
-        return None
+def build_event(
+    conn: Connection, view: CommandView, outcome: Outcome, link: ConsoleLink, comment: str | None
+) -> OutcomeEvent:
+    """Return the event for this status."""
+    saga = registry.load_saga(conn, view.command_id)
+    at_ms = _began_ms(view, saga, outcome)
+    # An article ends before its added steps ask for a person or end, so `at_ms` alone could go back in time.
+    occurred_at_ms = max(at_ms, outcome_queue.last_milestone_ms(conn, _reported_commands(view)))
     data = EventData(
         command_id=view.command_id,
-        request_id=request_id_of(saga),
+        request_id=reported_request_id(conn, saga),
         agent=view.principal.removeprefix(AGENT_PREFIX),
         outcome=outcome,
         state=view.state,
@@ -111,14 +125,22 @@ def build_event(view: CommandView, saga: SagaState, link: ConsoleLink, comment: 
         comment=comment,
         console_url=link(*_page(view, outcome)),
         url=view.reference if view.shown_kind is None else None,
-        undoes=view.undoes,
+        undoes=undone_command(conn, saga.root),
+        occurred_at_ms=occurred_at_ms,
     )
-    at_ms = _began_ms(view, saga, outcome)
     # The page and the time tell one wait or ending from the next, and are the same for every sender and retry.
     digest = hashlib.sha256(length_prefixed(view.command_id, outcome, *_page(view, outcome), str(at_ms))).hexdigest()
-    return WebhookEvent(
+    message = WebhookEvent(
         event_id=f"evt_{digest[:32]}", kind=f"remit.command.{outcome}", data=asdict(data), at=format_timestamp(at_ms)
     )
+    return OutcomeEvent(message, (occurred_at_ms, view.created_at_ms))
+
+
+def _reported_commands(view: CommandView) -> list[str]:
+    """Return the command with its calls and added steps, which have no events of their own."""
+    calls = view.group.calls if view.group else ()
+    parts = [*(call.command_id for call in calls), *(step.command_id for step in view.nested_sagas)]
+    return [view.command_id, *filter(None, parts)]
 
 
 def _began_ms(view: CommandView, saga: SagaState, outcome: Outcome) -> int:

@@ -2,6 +2,9 @@
 
 An event is built from the command's status when it is sent, so a retry never reports a wait that has ended. Each agent
 has its own slots, so a receiver that hangs delays no other.
+
+A sender claims all commands of a request together, and posts only the earliest of their events. The next one is thus
+sent after that one was accepted, whichever sender takes it. Other requests do not wait.
 """
 
 from __future__ import annotations
@@ -9,19 +12,21 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
 from typing import Final, Protocol
 
-from execution._outcomes.events import ConsoleLink, build_event, outcome_of
+from execution._outcomes.events import ConsoleLink, OutcomeEvent, build_event, outcome_of
+from execution._outcomes.requests import QueuedRequests
 from execution.core.states import RejectionReason
 from execution.ports import Clock, IdGenerator, WebhookEvent
 from execution.proposal import CommandView
 from execution.store._batches.idle_poll import IdlePoll
 from execution.store._commands import outcome_queue
-from execution.store._commands.outcome_queue import DELAY_MAX_MS, LOCKS, Claim
+from execution.store._commands.outcome_queue import DELAY_MAX_MS, LOCKS, PAUSE_MAX_MS, RETRY_AFTER, Claim
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.writer import Store
@@ -35,8 +40,27 @@ SLOTS_PER_AGENT: Final = 8
 FIRST_RETRY_MS: Final = 1_000
 REST_S: Final = 1.0
 """How long a failure keeps its slot, so that a long backlog for a dead receiver cannot keep a worker busy."""
+CANDIDATES_MAX: Final = 200
+"""More than the slots, because a due command has to wait while another of its request is being sent."""
 
 log = logging.getLogger("remit.outcomes")
+
+
+@dataclass(frozen=True, slots=True)
+class DeliveryFailure:
+    """Why a receiver did not accept an event, and how long it asked to be left alone."""
+
+    code: str
+    retry_after_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Report:
+    """What a sender has read about a claimed command. `event` is None if its receiver has nothing new to hear."""
+
+    claim: Claim
+    view: CommandView | None
+    event: OutcomeEvent | None = None
 
 
 class Receivers(Protocol):
@@ -45,8 +69,8 @@ class Receivers(Protocol):
     async def agents(self) -> Collection[str]:
         """Return the principals that have one now."""
 
-    async def post(self, principal: str, event: WebhookEvent) -> str | None:
-        """Send the event once, within `DEADLINE_S`. Return None if it was accepted, and otherwise an error code."""
+    async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
+        """Send the event once, within `DEADLINE_S`. Return None if it was accepted."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -61,6 +85,7 @@ class OutcomeSender:
     link: ConsoleLink
     idle: IdlePoll
     poll_s: float = POLL_S
+    _requests: QueuedRequests = field(default_factory=QueuedRequests)
     _deliveries: dict[asyncio.Task[None], str] = field(default_factory=dict)
     _slot_freed: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -92,21 +117,32 @@ class OutcomeSender:
         # Reading first spares the writer a transaction while only later retries wait.
         if not any(slots.values()) or not await self.store.read(partial(self._due_commands, slots)):
             return
-        for claim in await self.store.transact(partial(self._claim, slots, self.ids.new("claim")), locks=LOCKS):
-            task = asyncio.create_task(self._deliver(claim), name=f"outcome of {claim.root_id}")
-            self._deliveries[task] = claim.principal
+        for claims in await self.store.transact(partial(self._claim, slots, self.ids.new("claim")), locks=LOCKS):
+            task = asyncio.create_task(self._deliver(claims), name=f"outcome of {claims[0].root_id}")
+            self._deliveries[task] = claims[0].principal
             task.add_done_callback(self._free_slot)
 
     def _due_commands(self, slots: dict[str, int], conn: Connection) -> dict[str, list[str]]:
         now_ms = self.clock.now_ms()
-        due = {agent: outcome_queue.due_commands(conn, agent, now_ms, free) for agent, free in slots.items() if free}
-        return {agent: root_ids for agent, root_ids in due.items() if root_ids}
+        due = {}
+        for agent in (agent for agent, free in slots.items() if free):
+            root_ids = outcome_queue.due_commands(conn, agent, now_ms, CANDIDATES_MAX)
+            if root_ids and not outcome_queue.is_paused(conn, agent, now_ms):
+                due[agent] = root_ids
+        return due
 
-    def _claim(self, slots: dict[str, int], claim_id: str, conn: Connection) -> list[Claim]:
+    def _claim(self, slots: dict[str, int], claim_id: str, conn: Connection) -> list[list[Claim]]:
+        """Return the claims of one request for each slot that has work."""
         claims = []
         for agent, root_ids in self._due_commands(slots, conn).items():
-            claims += outcome_queue.claim(conn, agent, root_ids, claim_id, self.clock.now_ms() + CLAIM_MS)
+            for commands in islice(self._unclaimed_requests(conn, agent, root_ids), slots[agent]):
+                claims.append(outcome_queue.claim(conn, agent, commands, claim_id, self.clock.now_ms() + CLAIM_MS))
         return claims
+
+    def _unclaimed_requests(self, conn: Connection, agent: str, root_ids: list[str]) -> Iterator[set[str]]:
+        for commands in self._requests.of_commands(conn, agent, root_ids):
+            if not outcome_queue.is_any_claimed(conn, agent, commands, self.clock.now_ms()):
+                yield commands
 
     def _free_slot(self, task: asyncio.Task[None]) -> None:
         """A delivery that raised keeps its claim, and is repeated when that expires."""
@@ -116,26 +152,37 @@ class OutcomeSender:
         if error is not None and not isinstance(error, StoreError):
             log.error("the %s could not be sent, and will be retried", task.get_name(), exc_info=error)
 
-    async def _deliver(self, claim: Claim) -> None:
-        view = await self.statuses.view(claim.root_id)
-        event = await self._event_of(view) if view and view.group_id is None and view.step_of is None else None
-        if event is None or event.event_id == claim.sent_event_id:
-            await self.store.transact(partial(_skip, claim, view), locks=LOCKS)
+    async def _deliver(self, claims: Sequence[Claim]) -> None:
+        """Send the earliest event of one request."""
+        reports = [await self._read_report(claim) for claim in claims]
+        silent = [each for each in reports if each.event is None]
+        events = {each.claim: each.event for each in reports if each.event is not None}
+        queued = sorted(events, key=lambda claim: events[claim].position)
+        if not await self.store.transact(partial(self._prepare_post, silent, queued), locks=LOCKS):
             return
-        error_code = await self.receivers.post(claim.principal, event)
-        if error_code is None:
-            await self.store.transact(partial(self._record_sent, claim, event), locks=LOCKS)
+        first = queued[0]
+        event = events[first].message
+        failure = await self.receivers.post(first.principal, event)
+        if failure is None:
+            await self.store.transact(partial(self._record_sent, queued, event), locks=LOCKS)
             return
-        if error_code != claim.error_code:
-            log.info("the webhook of %s did not accept %s (%s)", claim.principal, event.event_id, error_code)
-        await self.store.transact(partial(self._record_failure, claim, error_code), locks=LOCKS)
+        if failure.code != first.error_code:
+            log.info("the webhook of %s did not accept %s (%s)", first.principal, event.event_id, failure.code)
+        await self.store.transact(partial(self._record_failure, queued, failure), locks=LOCKS)
         await asyncio.sleep(REST_S)
 
-    async def _event_of(self, view: CommandView) -> WebhookEvent | None:
-        saga = await self.statuses.saga(view.command_id) if outcome_of(view) else None
-        if saga is None:
-            return None
-        return build_event(view, saga, self.link, await self._approvers_comment(view))
+    async def _read_report(self, claim: Claim) -> _Report:
+        view = await self.statuses.view(claim.root_id)
+        if view is None or view.group_id or view.step_of:
+            return _Report(claim, view)
+        outcome = outcome_of(view)
+        if outcome is None:
+            return _Report(claim, view)
+        comment = await self._approvers_comment(view)
+        event = await self.store.read(partial(build_event, view=view, outcome=outcome, link=self.link, comment=comment))
+        if event.message.event_id == claim.sent_event_id:
+            return _Report(claim, view)
+        return _Report(claim, view, event)
 
     async def _approvers_comment(self, view: CommandView) -> str | None:
         """A call of a plan can need an approval of its own, and then holds the comment."""
@@ -147,16 +194,48 @@ class OutcomeSender:
                     return rejected.approval.rejection
         return view.approval.rejection
 
-    def _record_sent(self, claim: Claim, event: WebhookEvent, conn: Connection) -> None:
-        outcome_queue.record_sent(conn, claim, event.event_id)
-        if claim.error_code is not None:  # what held this event up has ended, probably for the others too
-            outcome_queue.retry_now(conn, claim.principal, self.clock.now_ms(), claim.error_code)
-
-    def _record_failure(self, claim: Claim, error_code: str, conn: Connection) -> None:
+    def _prepare_post(self, silent: Sequence[_Report], queued: Sequence[Claim], conn: Connection) -> bool:
+        """Finish the claims without an event. Return whether the first of the others may be posted now."""
+        for report in silent:
+            _skip(report.claim, report.view, conn)
+        if not queued:
+            return False
         now_ms = self.clock.now_ms()
-        since_ms = min(claim.failing_since_ms or now_ms, now_ms)
-        delay_ms = min(max((now_ms - since_ms) // 2, FIRST_RETRY_MS), DELAY_MAX_MS)
-        outcome_queue.record_failure(conn, claim, error_code, since_ms=since_ms, retry_ms=now_ms + delay_ms)
+        first = queued[0]
+        # If the command has changed since the claim, its event may be later than one that the claim does not cover.
+        is_next = outcome_queue.has_every_note(conn, first)
+        if not is_next or outcome_queue.is_paused(conn, first.principal, now_ms):
+            _release(conn, queued)
+            return False
+        for claim in queued:  # reading may have used up the time that the post needs
+            outcome_queue.extend(conn, claim, now_ms + CLAIM_MS)
+        return True
+
+    def _record_sent(self, queued: Sequence[Claim], event: WebhookEvent, conn: Connection) -> None:
+        sent, *later = queued
+        outcome_queue.record_sent(conn, sent, event.event_id)
+        _release(conn, later)
+        # What held this event up has ended, probably for the others too. A pause that is still ahead is a new one.
+        if sent.error_code not in (None, RETRY_AFTER):
+            outcome_queue.retry_now(conn, sent.principal, self.clock.now_ms(), sent.error_code)
+
+    def _record_failure(self, queued: Sequence[Claim], failure: DeliveryFailure, conn: Connection) -> None:
+        now_ms = self.clock.now_ms()
+        since_ms = min(queued[0].failing_since_ms or now_ms, now_ms)
+        if failure.retry_after_s:
+            code = RETRY_AFTER
+            delay_ms = int(min(failure.retry_after_s * 1000, PAUSE_MAX_MS))
+        else:
+            code = failure.code
+            delay_ms = min((now_ms - since_ms) // 2, DELAY_MAX_MS)
+        retry_ms = now_ms + max(delay_ms, FIRST_RETRY_MS)
+        for claim in queued:
+            outcome_queue.record_failure(conn, claim, code, since_ms=since_ms, retry_ms=retry_ms)
+
+
+def _release(conn: Connection, claims: Sequence[Claim]) -> None:
+    for claim in claims:
+        outcome_queue.release(conn, claim)
 
 
 def _skip(claim: Claim, view: CommandView | None, conn: Connection) -> None:

@@ -111,9 +111,11 @@ class Lost(ExplainedOutcome):
     """The outcome is not known.
 
     pending: set if the response can still arrive. It waits for it, for at most that many seconds, and sends nothing.
+    retry_after_s: how long the system asked all callers to wait.
     """
 
     code: str
+    retry_after_s: float | None = field(default=None, compare=False, repr=False)
     pending: Callable[[float], Awaitable[WriteOutcome]] | None = field(default=None, compare=False, repr=False)
 
 

@@ -282,7 +282,11 @@ class Throttle:
             ):
                 at.writes_failing = isinstance(seen, Refused)
                 self._pause_system(at, system, ErrorCode.RATE_LIMITED, wait)
-            case Refused(retry_after_s=float(wait)) | CannotTell(retry_after_s=float(wait)):
+            case (
+                Refused(retry_after_s=float(wait))
+                | CannotTell(retry_after_s=float(wait))
+                | Lost(retry_after_s=float(wait))
+            ):
                 self._pause_system(at, system, ErrorCode.BUSY, wait)
             case None | CannotTell(unasked=True):
                 pass  # no request was made

@@ -40,7 +40,14 @@ from server._people.bot_decisions import (
 from server._people.bot_quotas import DEFAULTS, UNCHANGED, BotQuotas
 from server._people.bot_sign_in import token_endpoint_keys
 from server._people.operator_config import edit_config, is_writable, preview_edit
-from server._people.webhooks import PreparedWebhook, WebhookOptions, prepare_webhook, remove_webhook, save_webhook
+from server._people.webhooks import (
+    PreparedWebhook,
+    WebhookOptions,
+    check_overlap,
+    prepare_webhook,
+    remove_webhook,
+    save_webhook,
+)
 from server._permissions.agent_owners import AgentOwners, agent_of
 from server._permissions.person_limits import bot_agent
 from server.configuration._client_secrets import new_client_secret, secret_digest
@@ -54,7 +61,6 @@ from server.installation import Installation
 from server.jobs._bot_status import ACTIVE, ENDED, Bot, list_bots
 
 DAYS_MAX: Final = 366
-_OVERLAP_DAYS_MAX: Final = 30
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,18}")
 
 
@@ -221,9 +227,7 @@ async def prepare_new_secret(at: Installation, signer: str, name: str, overlap_s
     if bot.status == ENDED:
         fix = f"Run `remit bot renew {name} --until 90d` first."
         raise CommandFailed(ErrorCode.USAGE, f"The access of {name} has ended.", fix, ExitCode.USAGE)
-    if overlap_s > _OVERLAP_DAYS_MAX * 86_400:
-        message = f"Two secrets can overlap for at most {_OVERLAP_DAYS_MAX} days."
-        raise CommandFailed(ErrorCode.USAGE, message, "Use a shorter overlap.", ExitCode.USAGE)
+    check_overlap(overlap_s)
     # Whoever sees the secret can act as the bot. Signing its access again keeps them from approving its changes.
     change = await prepare_renewal(at, signer, name, LimitOptions())
     secret = new_client_secret()

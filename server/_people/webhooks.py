@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 from urllib.parse import urlsplit, urlunsplit
@@ -14,6 +14,7 @@ from capabilities.identifiers import is_segment
 from capabilities.resources import AGENT_PREFIX
 from execution.store._commands import outcome_queue
 from execution.store.connection import Connection
+from execution.text.timestamps import format_timestamp
 from server._people.operator_config import edit_config
 from server._permissions.person_limits import bot_agent
 from server.configuration._secret_files import delete_unused_secret, save_secret
@@ -27,16 +28,22 @@ from server.machine import new_nonce, new_secret
 _URL_CHARS_MAX: Final = 2_048
 _SECRET_BYTES: Final = 33
 """A multiple of three, so that its base64 has no `=` for a parser of environment files to split at."""
+_OVERLAP_DAYS_MAX: Final = 30
+_FILE_KEYS: Final = ("url", "secret", "old_secret", "header")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebhookOptions:
-    """A webhook as it was given. `header` is NAME, `NAME: VALUE`, empty for none, or None to keep the current one."""
+    """A webhook as it was given. `header` is NAME, `NAME: VALUE`, empty for none, or None to keep the current one.
+
+    With `new_secret`, the current secret also signs events for `overlap_s`.
+    """
 
     url: str = field(repr=False)
     header: str | None = field(default=None, repr=False)
     private: bool = False
     new_secret: bool = False
+    overlap_s: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +55,7 @@ class PreparedWebhook:
     private: bool
     secrets: dict[str, str] = field(repr=False)
     shown: dict[str, str] = field(repr=False)
+    old_secret_until: str | None = None
 
 
 def agent_named(settings: Settings, name: str) -> str:
@@ -81,7 +89,37 @@ def prepare_webhook(at: Installation, agent: str, options: WebhookOptions) -> Pr
         except ValueError as error:
             raise CommandFailed(ErrorCode.USAGE, f"Invalid webhook header: {error}.", "", ExitCode.USAGE) from None
         secrets["header"] = header
-    return PreparedWebhook(agent=agent, host=host, private=options.private, secrets=secrets, shown=shown)
+    webhook = PreparedWebhook(agent=agent, host=host, private=options.private, secrets=secrets, shown=shown)
+    return _with_overlap(at, webhook, options)
+
+
+def check_overlap(overlap_s: int) -> None:
+    """Check how long a replaced signing secret or client secret is to stay in use. Raises CommandFailed."""
+    if overlap_s > _OVERLAP_DAYS_MAX * 86_400:
+        message = f"Two secrets can overlap for at most {_OVERLAP_DAYS_MAX} days."
+        raise CommandFailed(ErrorCode.USAGE, message, "Use a shorter overlap.", ExitCode.USAGE)
+
+
+def _with_overlap(at: Installation, webhook: PreparedWebhook, options: WebhookOptions) -> PreparedWebhook:
+    """Add the secret that is being replaced, or keep one whose overlap has not ended."""
+    from adapters.webhook import is_signing_secret  # it loads the HTTP client
+
+    check_overlap(options.overlap_s)
+    now_ms = at.clock.now_ms()
+    section = at.config.settings.webhook.get(webhook.agent)
+    until: str | None
+    if options.new_secret and options.overlap_s:
+        old_secret = _current_secret(at, webhook.agent, "secret")
+        until = format_timestamp(now_ms + options.overlap_s * 1000)
+    elif not options.new_secret and section is not None and section.has_old_secret(now_ms):
+        old_secret = _current_secret(at, webhook.agent, "old_secret")
+        until = section.old_secret_until
+    else:
+        return webhook
+    if not is_signing_secret(old_secret):  # a new secret is also how a damaged one is repaired
+        return webhook
+    # The old secret is saved first, so that a failure cannot lose it after its own file was overwritten.
+    return replace(webhook, secrets={"old_secret": old_secret, **webhook.secrets}, old_secret_until=until)
 
 
 def _checked_host(url: str) -> str:
@@ -106,11 +144,16 @@ def _current_secret(at: Installation, agent: str, key: str) -> str:
 async def save_webhook(at: Installation, webhook: PreparedWebhook, *, by: str) -> None:
     """Post the agent's outcomes there from now on, including those that wait for a retry. Raises CommandFailed."""
     keys: dict[str, Any] = {"host": webhook.host, "private": webhook.private}
+    if webhook.old_secret_until is not None:
+        keys["old_secret_until"] = webhook.old_secret_until
+    earlier = load_settings_as_written(at.config.home).webhook.get(webhook.agent)
     for key, value in webhook.secrets.items():
         setting = ("webhook", webhook.agent, f"{key}_file")
         usual = _file_name(webhook.agent, key)
         keys[f"{key}_file"] = save_secret(at.config.home, setting, usual, f"{value}\n".encode())
     edit_config(at.config.home, lambda document, _: edit_section(document, webhook.agent, keys), by=by)
+    if earlier is not None:
+        delete_unused_secret(at.config.home, earlier.old_secret_file, _file_name(webhook.agent, "old_secret"))
     await resume_deliveries(at, webhook.agent)
 
 
@@ -132,7 +175,7 @@ async def remove_webhook(at: Installation, agent: str, *, by: str) -> bool:
         return False
     edit_config(at.config.home, lambda document, _: edit_section(document, agent, None), by=by)
     await at.store.transact(partial(outcome_queue.remove_receiver, principal=principal), locks=outcome_queue.LOCKS)
-    for key in ("url", "secret", "header"):
+    for key in _FILE_KEYS:
         usual = _file_name(agent, key)
         # A header that a later `webhook set` dropped is still in its usual file.
         delete_unused_secret(at.config.home, getattr(section, f"{key}_file", None) or usual, usual)

@@ -48,7 +48,8 @@ def configured_access(settings: Settings) -> Access:
     for name, client in settings.client.items():
         access[f"[client.{name}]"] = _settings_of(client)
     for name, webhook in settings.webhook.items():
-        access[f"[webhook.{name}]"] = _settings_of(webhook, {"url_file", "secret_file", "header_file"})
+        secret_files = {"url_file", "secret_file", "old_secret_file", "header_file"}
+        access[f"[webhook.{name}]"] = _settings_of(webhook, secret_files)
     for name, person in settings.operator.items():
         passkeys = {PASSKEY + each.passkey().code: json.dumps(each.origin) for each in person.passkeys}
         access[name] = {**_settings_of(person, {"passkeys"}), "roles": json.dumps(sorted(person.roles)), **passkeys}

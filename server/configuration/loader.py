@@ -251,7 +251,7 @@ class Config:
         named += [settings.monitoring.url_file, settings.monitoring.api_key_file] if settings.monitoring else []
         named += [file for found in settings.notify.values() for file in (found.secret_file, found.url_file)]
         for hook in settings.webhook.values():
-            named += [hook.url_file, hook.secret_file, hook.header_file]
+            named += [hook.url_file, hook.secret_file, hook.old_secret_file, hook.header_file]
         named += [found.url_file for found in settings.service.values()]
         named += [settings.network.proxy_password_file]
         named += [settings.sso.client_secret_file] if settings.sso else []

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from datetime import datetime
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
@@ -178,12 +179,22 @@ class WebhookSection(ConfigSection):
     """File that contains the URL. It must use HTTPS unless it is on this machine."""
     secret_file: str
     """File that contains the signing secret (`whsec_...`)."""
+    old_secret_file: str | None = None
+    """File that contains the signing secret that `remit webhook set --new-secret` replaced."""
+    old_secret_until: EndTime | None = None
+    """When the replaced secret stops signing events."""
     header_file: str | None = None
     """File that contains one more header to send, as `Name: value`."""
     private: bool = False
     """Allow the URL to resolve to a private network address."""
     host: str = ""
     """The URL's host, for lists and the audit trail."""
+
+    def has_old_secret(self, now_ms: int) -> bool:
+        """Whether a replaced secret still signs events."""
+        if self.old_secret_file is None or self.old_secret_until is None:
+            return False
+        return now_ms < datetime.fromisoformat(self.old_secret_until).timestamp() * 1000
 
 
 class PasskeySection(ConfigSection):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import re
+from contextlib import suppress
 from typing import Final
 
 from _remit.error_codes import ErrorCode
 from adapters.transport.unjournaled import send_unjournaled
 from adapters.webhook import WebhookEndpoint
-from execution._outcomes.sender import DEADLINE_S
+from execution._outcomes.sender import DEADLINE_S, DeliveryFailure
 from execution.core.outcomes import Landed, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Clock, WebhookEvent
@@ -33,22 +34,24 @@ def parse_header(line: str) -> dict[str, str]:
     return {found[1]: found[2]}
 
 
-async def post_event(config: Config, clock: Clock, agent: str, event: WebhookEvent) -> str | None:
-    """Send the event once. Return None if the receiver accepted it, and otherwise an error code."""
+async def post_event(config: Config, clock: Clock, agent: str, event: WebhookEvent) -> DeliveryFailure | None:
+    """Send the event once. Return None if the receiver accepted it."""
     try:
         endpoint = _endpoint(config, clock, agent)
     except (ConfigError, KeyError, ValueError):
-        return UNUSABLE
+        return DeliveryFailure(UNUSABLE)
     try:
         async with asyncio.timeout(DEADLINE_S):  # this includes the time to connect
             result = await send_unjournaled(endpoint.send(event), DEADLINE_S)
     except TimeoutError:
-        return ErrorCode.NO_ANSWER_IN_TIME
+        return DeliveryFailure(ErrorCode.NO_ANSWER_IN_TIME)
     except Unprepared as error:
-        return error.code
+        return DeliveryFailure(error.code)
     finally:
         await endpoint.aclose()
-    return None if isinstance(result, Landed) else result.code
+    if isinstance(result, Landed):
+        return None
+    return DeliveryFailure(result.code, result.retry_after_s)
 
 
 def _endpoint(config: Config, clock: Clock, agent: str) -> WebhookEndpoint:
@@ -56,10 +59,15 @@ def _endpoint(config: Config, clock: Clock, agent: str) -> WebhookEndpoint:
     section = config.settings.webhook[agent]
     files = {"url": section.url_file, "secret": section.secret_file, "header": section.header_file}
     values = {key: config.secret(f"webhook.{agent}", key, file, None) for key, file in files.items() if file}
+    secrets = [values["secret"]]
+    if section.has_old_secret(clock.now_ms()):
+        with suppress(ConfigError):  # deleting its file ends the overlap
+            values["old_secret"] = config.secret(f"webhook.{agent}", "old_secret", section.old_secret_file, None)
+            secrets.append(values["old_secret"])
     hide_in_logs(values.values())
     return WebhookEndpoint(
         values["url"].value,
-        values["secret"].value,
+        " ".join(each.value for each in secrets),
         Bounds(),
         lambda: clock.now_ms() / 1000,
         private=section.private,

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from capabilities.resources import AGENT_PREFIX
 from execution.bus._signals import ANY_TOPIC
@@ -17,6 +17,9 @@ from execution.store.errors import StoreError
 from server.configuration.loader import ConfigError, load_settings_as_written
 from server.installation import Installation
 from server.jobs._idle import idle_poll
+
+if TYPE_CHECKING:
+    from execution._outcomes.sender import DeliveryFailure
 
 _RECHECK_S: Final = 60.0
 _SIGNAL_PAUSE_S: Final = 0.5
@@ -67,7 +70,7 @@ class ConfiguredReceivers:
                 await self._register(agents)
         return agents
 
-    async def post(self, principal: str, event: WebhookEvent) -> str | None:
+    async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
         from server.jobs._outcome_posts import post_event
 
         config = replace(self._at.config, settings=self._settings)

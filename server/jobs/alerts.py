@@ -1,7 +1,8 @@
 """Delivers operator alerts to the log and to the configured notification lists.
 
 An alert that a list did not accept is retried in the background, so that it delays no other alert. Retries are kept in
-memory only, because an alert repeats what the CLI and the console show.
+memory only, because an alert repeats what the CLI and the console show. So is a pause that a list has asked for with
+Retry-After, which holds back all of its alerts.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ DEADLINE_S: Final = 20.0
 LINES_MAX: Final = 100
 RETRY_DELAYS_S: Final = (10, 20, 30, *(60,) * 4, *(300,) * 11, *(900,) * 20)
 """Six hours in total."""
+PAUSE_MAX_S: Final = 3_600.0
 log = logging.getLogger("remit.alert")
 
 
@@ -39,12 +41,14 @@ class AlertSender:
     clock: Clock | None = None
     unsent: asyncio.Queue[tuple[str, Alert, str]] = field(default_factory=asyncio.Queue)
     """List name, alert and message ID, for `retry_unsent`. Copies made with `replace` share the queue."""
+    paused_until_s: dict[str, float] = field(default_factory=dict)
+    """By list name, on the event loop's clock. Copies share this too."""
 
     async def alert(self, alert: Alert) -> None:
         log.warning("%s: %s", alert.kind, alert.summary, extra={"lines": " | ".join(alert.lines[:LINES_MAX])})
         for name in self.names:
             delivery = name, self._dated(alert), self.ids.new("alert")
-            if not await self._send_and_log_failure(*delivery):
+            if self._remaining_pause_s(name) > 0 or not await self._send_and_log_failure(*delivery):
                 self.unsent.put_nowait(delivery)
 
     async def retry_unsent(self) -> None:
@@ -63,15 +67,26 @@ class AlertSender:
     async def _retry_alert(self, name: str, alert: Alert, alert_id: str) -> None:
         for delay_s in RETRY_DELAYS_S:
             await asyncio.sleep(delay_s)
+            while (pause_s := self._remaining_pause_s(name)) > 0:  # noqa: ASYNC110 (another alert can extend the pause)
+                await asyncio.sleep(pause_s)
             if await self._send_and_log_failure(name, alert, alert_id):
                 break
         self.unsent.task_done()
+
+    def _remaining_pause_s(self, name: str) -> float:
+        if name not in self.paused_until_s:
+            return 0.0
+        return self.paused_until_s[name] - asyncio.get_running_loop().time()
 
     async def _send_and_log_failure(self, name: str, alert: Alert, alert_id: str) -> bool:
         """Send once and log a failure. Return False if the alert should be sent again."""
         result = await self._send_alert_once(name, alert, alert_id)
         if code := _error_code(result):
             log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
+        if not isinstance(result, Landed) and result.retry_after_s:
+            pause_s = max(min(result.retry_after_s, PAUSE_MAX_S), self._remaining_pause_s(name))
+            self.paused_until_s[name] = asyncio.get_running_loop().time() + pause_s
+            return False
         transient = isinstance(result, Refused) and result.failure is FailureClass.TRANSIENT
         # 502 and 503 do not prove that nothing arrived, but a repeated alert does less harm than a lost one.
         return not (isinstance(result, Unsent) or transient or code in (ErrorCode.HTTP_502, ErrorCode.HTTP_503))

@@ -14,9 +14,13 @@ class Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["content-length"]))
         headers = {name.lower(): value for name, value in self.headers.items()}
         post = SimpleNamespace(body=body, headers=headers, status=self.server.status, **json.loads(body))
+        if post.data.get("command_id") in self.server.refused:
+            post.status = 500
         self.server.posts.append(post)
         self.server.responds.wait()
         self.send_response(post.status)
+        if self.server.retry_after is not None:
+            self.send_header("retry-after", self.server.retry_after)
         self.send_header("content-length", "0")
         self.end_headers()
 
@@ -25,7 +29,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class OutcomeReceiver(ThreadingHTTPServer):
-    """It responds with `status`, and hangs while `responds` is cleared."""
+    """It responds with `status`, or with 500 for the commands in `refused`, and hangs while `responds` is cleared."""
 
     request_queue_size = 64
 
@@ -34,6 +38,8 @@ class OutcomeReceiver(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}/hook?key=private-part"
         self.posts = []
         self.status = 200
+        self.retry_after = None
+        self.refused = set()
         self.responds = threading.Event()
         self.responds.set()
 

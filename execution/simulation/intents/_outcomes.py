@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from execution._outcomes.events import Outcome
-from execution._outcomes.sender import DEADLINE_S, OutcomeSender
+from execution._outcomes.sender import DEADLINE_S, DeliveryFailure, OutcomeSender
 from execution.admin.operations import Operations
 from execution.core.command import Review, SagaState
 from execution.core.states import Verdict
@@ -32,7 +32,7 @@ _RECEIVER_FAULTS_END_S: Final = 300.0
 
 
 class _UnreliableReceiver:
-    """It is slow, refuses events, and takes some without its response arriving."""
+    """It is slow, refuses events, asks for pauses, and takes some without its response arriving."""
 
     def __init__(self, seed: str, now_s: Callable[[], float]) -> None:
         self._rng = seeded_random(f"{seed} receiver")
@@ -43,13 +43,13 @@ class _UnreliableReceiver:
     async def agents(self) -> Collection[str]:
         return (AGENT.principal,)
 
-    async def post(self, principal: str, event: WebhookEvent) -> str | None:
+    async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
         rate = self._failure_rate if self._now_s() < _RECEIVER_FAULTS_END_S else 0.0
         if self._rng.random() < rate:
-            return "http_503"
+            return DeliveryFailure("http_503", self._rng.choice((None, None, 30.0)))
         self.events.append(event)
         await asyncio.sleep(self._rng.random() * DEADLINE_S)
-        return "no_answer_in_time" if self._rng.random() < rate else None
+        return DeliveryFailure("no_answer_in_time") if self._rng.random() < rate else None
 
     def has_heard(self, page: str) -> bool:
         """Whether an event has linked to this page."""
@@ -102,6 +102,10 @@ class _SendingSchedule(IntentSchedule):
         # Only a review, which every restore of an unfinished plan opens, can make a command end twice.
         is_stable = bool(saga.reviews) or len({event.event_id for event in final}) <= 1
         self._check_invariant(Invariant.OUTCOMES_HEARD, is_stable, "one ending was sent under two IDs")
+        # A receiver drops an event that is older than one it has, so the ending must be the newest.
+        newest = max(own, key=lambda event: (event.data["occurred_at_ms"], event.data["done"]), default=None)
+        is_last = newest is None or bool(newest.data["done"])
+        self._check_invariant(Invariant.OUTCOMES_HEARD, is_last, "an ending is older than an earlier event")
 
 
 class _OrderSchedule(_SendingSchedule):

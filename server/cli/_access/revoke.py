@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from _remit.error_codes import ErrorCode
+from capabilities.resources import AGENT_PREFIX
 from capabilities.revocation import RevocationKind
 from execution.core._decisions.schedules import long_schedule_of
 from execution.core.states import Blocker
@@ -104,12 +105,18 @@ def revoke_any(
             "held": list(met.held),
         }
         before = await note_existing_restriction(who, authority.revocation_key(scope), reason)
-        Output(as_json).show(
-            data,
-            text_line(f"{kind} {name} is revoked.{advice_with_home(_describe_revocation(met, kind, name))}{before}"),
-        )
+        advice = advice_with_home(_describe_revocation(met, kind, name) + _webhook_advice(at, scope))
+        Output(as_json).show(data, text_line(f"{kind} {name} is revoked.{advice}{before}"))
 
     with_installation(home, run_revoke_any, urgent=True)
+
+
+def _webhook_advice(at: Installation, scope: RevocationScope) -> str:
+    """An operator chose the URL, and the program behind it must hear that its commands were stopped."""
+    agent = scope.value.removeprefix(AGENT_PREFIX)
+    if scope.kind is not RevocationKind.AGENT or agent not in at.config.settings.webhook:
+        return ""
+    return f" Its webhook still hears how its commands end. To stop that, run `remit webhook remove {agent}`."
 
 
 def reauthorize(

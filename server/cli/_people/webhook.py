@@ -12,7 +12,14 @@ from _remit.error_codes import ErrorCode
 from capabilities.resources import AGENT_PREFIX
 from execution.text.timestamps import format_timestamp
 from server.cli.help_text import new_command_group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_installation
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    acting_operator,
+    parse_duration_s,
+    with_installation,
+)
 from server.cli.output import Output, render_table, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
@@ -23,6 +30,8 @@ if TYPE_CHECKING:
 
 HEADER_HELP: Final = 'Send a secret header with each event: "NAME: VALUE", or NAME for a random value.'
 PRIVATE_HELP: Final = "Allow the webhook to have a private network address."
+_OVERLAP: Final = "24h"
+_OVERLAP_HELP: Final = f"How long the replaced secret also signs events (default: {_OVERLAP}). 0 ends it at once."
 webhook = new_command_group("Post the outcomes of an agent's commands to a URL.")
 Name = Annotated[str, typer.Argument(help="Name of the agent or bot, e.g. nightly.")]
 
@@ -41,6 +50,7 @@ def set_webhook(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    overlap: Annotated[str | None, typer.Option(help=_OVERLAP_HELP)] = None,
 ) -> None:
     """Set an agent's webhook, and print its signing secret.
 
@@ -49,7 +59,8 @@ def set_webhook(
     from server._people.bot_sign_in import as_variables
     from server._people.webhooks import WebhookOptions, agent_named, prepare_webhook, save_webhook
 
-    options = WebhookOptions(url=url, header=header, private=private, new_secret=new_secret)
+    overlap_s = _parse_overlap_s(overlap, new_secret=new_secret)
+    options = WebhookOptions(url=url, header=header, private=private, new_secret=new_secret, overlap_s=overlap_s)
 
     async def run_set(at: Installation) -> None:
         who = acting_operator(at, operator, OperatorVerb.DECISION_OPEN)
@@ -58,9 +69,12 @@ def set_webhook(
         await _warn_if_unknown(at, prepared.agent)
         output = Output(as_json)
         if as_json:
-            output.show({"agent": prepared.agent, "host": prepared.host, **prepared.shown})
+            document = {"agent": prepared.agent, "host": prepared.host, "old_secret_until": prepared.old_secret_until}
+            output.show(document | prepared.shown)
         else:
             output.note(f"The outcomes of {name} go to {prepared.host}. To check, run `remit webhook test {name}`.")
+            if prepared.old_secret_until:
+                output.note(f"The previous secret also signs events until {prepared.old_secret_until}.")
             print(as_variables(prepared.shown), flush=True)
 
     with_installation(home, run_set)
@@ -73,8 +87,11 @@ def ls(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
     async def run_ls(at: Installation) -> None:
         backlogs = await at.store.read(outcome_queue.backlogs)
+        now_ms = at.clock.now_ms()
         sections = sorted(at.config.settings.webhook.items())
-        listed = [_document(agent, section.host, backlogs.get(AGENT_PREFIX + agent)) for agent, section in sections]
+        listed = [
+            _document(agent, section.host, backlogs.get(AGENT_PREFIX + agent), now_ms) for agent, section in sections
+        ]
         rows = [(each["agent"], each["host"], str(each["retrying"]), each["problem"] or "") for each in listed]
         Output(as_json).show({"webhooks": listed}, render_table(("agent", "host", "retrying", "problem"), rows))
 
@@ -94,12 +111,12 @@ def send_test(name: Name, home: HomeOption = None, as_json: JsonOption = False) 
         agent = agent_named(at.config.settings, name)
         if agent not in at.config.settings.webhook:
             raise _no_webhook_error(name)
-        data = asdict(EventData(agent=agent, outcome="test"))
-        now = format_timestamp(at.clock.now_ms())
-        event = WebhookEvent(event_id=at.ids.new("evt"), kind="remit.test", data=data, at=now)
-        if code := await post_event(at.config, at.clock, agent, event):
+        now_ms = at.clock.now_ms()
+        data = asdict(EventData(agent=agent, outcome="test", occurred_at_ms=now_ms))
+        event = WebhookEvent(event_id=at.ids.new("evt"), kind="remit.test", data=data, at=format_timestamp(now_ms))
+        if failure := await post_event(at.config, at.clock, agent, event):
             message = f"The webhook of {name} did not accept the test event."
-            raise CommandFailed(ErrorCode.WEBHOOK_FAILING, message, describe_failure(code))
+            raise CommandFailed(ErrorCode.WEBHOOK_FAILING, message, describe_failure(failure.code))
         await resume_deliveries(at, agent)
         Output(as_json).show({"agent": agent, "accepted": True}, text_line("The receiver accepted the test event."))
 
@@ -121,6 +138,16 @@ def remove(name: Name, operator: OperatorOption = None, home: HomeOption = None,
     with_installation(home, run_remove, urgent=True)
 
 
+def _parse_overlap_s(overlap: str | None, *, new_secret: bool) -> int:
+    if overlap is not None and not new_secret:
+        raise CommandFailed(
+            ErrorCode.USAGE, "--overlap applies only to a new secret.", "Add --new-secret.", ExitCode.USAGE
+        )
+    if overlap == "0":
+        return 0
+    return parse_duration_s(_OVERLAP if overlap is None else overlap)
+
+
 async def _warn_if_unknown(at: Installation, agent: str) -> None:
     """This is no error, because the agent may get its access later, or from another issuer."""
     from execution.store._access.people import all_decisions
@@ -130,15 +157,15 @@ async def _warn_if_unknown(at: Installation, agent: str) -> None:
         Output(as_json=False).note(f'No agent or bot named "{agent}" has access yet. Check the spelling.')
 
 
-def _document(agent: str, host: str, backlog: Backlog | None) -> dict[str, Any]:
-    from server._conditions.webhooks import describe_failure
+def _document(agent: str, host: str, backlog: Backlog | None, now_ms: int) -> dict[str, Any]:
+    from server._conditions.webhooks import describe_backlog
 
     return {
         "agent": agent,
         "host": host,
         "retrying": backlog.commands if backlog else 0,
         "failing_since": format_timestamp(backlog.since_ms) if backlog else None,
-        "problem": describe_failure(backlog.error_code) if backlog else None,
+        "problem": describe_backlog(backlog, now_ms) if backlog else None,
     }
 
 

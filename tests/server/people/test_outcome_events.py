@@ -1,47 +1,17 @@
 """An agent's webhook hears how its commands end, on both journals and with two senders."""
 
-import asyncio
 import contextlib
 import sqlite3
 
-import pytest
 from standardwebhooks import Webhook
 
 from execution._outcomes.sender import SLOTS_PER_AGENT
-from execution.store._commands import outcome_queue
-from server.jobs._outcomes import send_outcomes
 from server.jobs.outages import outage_alerts
 from tests.integration.world import eventually
 from tests.server.people.conftest import in_both, rename
+from tests.support.outcome_events import OLIVIA, drained, senders, set_webhook
+from tests.support.outcome_events import receiver as receiver
 from tests.testbeds.outcome_receiver import outcome_receiver
-
-OLIVIA = ("--operator", "olivia")
-
-
-@pytest.fixture
-def receiver():
-    with outcome_receiver() as server:
-        yield server
-
-
-@contextlib.asynccontextmanager
-async def senders(team, count=2):
-    async with asyncio.TaskGroup() as group:
-        tasks = [group.create_task(send_outcomes(team.at)) for _ in range(count)]
-        yield
-        for task in tasks:
-            task.cancel()
-
-
-async def set_webhook(team, name, url, *options):
-    return (await team.run("webhook", "set", name, url, *OLIVIA, *options)).document
-
-
-async def drained(team):
-    async def is_empty():
-        return not await team.at.store.read(outcome_queue.agents_with_notes)
-
-    await eventually(is_empty, "an empty queue")
 
 
 async def test_each_outcome_is_posted_signed_and_without_rows(team, receiver):
