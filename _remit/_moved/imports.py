@@ -166,7 +166,15 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.views.messages:say_to_user",
     ),
     "server._access.tokens": ("execution.ports._reads:DEFAULT_SCOPE",),
-    "server._approvals.approvals": ("execution.sagas.publishing._steps.draft_revision:revised_subject",),
+    "server._approvals.approvals": (
+        "execution.core._calls.tools:wrapped_tool_name",
+        "execution.proposal:CommandView",
+        "execution.sagas.publishing._steps.draft_revision:revised_subject",
+        "remit._compat.console:referenced_text",
+        "server._approvals.blockers:authorization_problem",
+        "server._approvals.live_article:live_article",
+        "typing:Final",
+    ),
     "server._history.lookup": ("server._history.read_log:find_read",),
     "server._permissions.operators": (
         "server.configuration.loader:load_config",

@@ -110,11 +110,7 @@ class Operations:
     async def pending(self, command_id: str) -> tuple[SagaState, Approval]:
         """Return the saga and its pending approval request. Raises OperationRefused."""
         saga = await self._load_saga(command_id)
-        for approval in reversed(saga.approvals):
-            if approval.state is ApprovalState.PENDING:
-                return saga, approval
-        with _tag_refusal_with_command(saga):
-            raise OperationRefused("not_awaiting_approval", describe_progress(saga))
+        return saga, _pending_approval(saga)
 
     async def approve(
         self,
@@ -511,6 +507,15 @@ def _tag_refusal_with_command(saga: SagaState) -> Iterator[None]:
     except OperationRefused as error:
         error.command_id = saga.root.command_id
         raise
+
+
+def _pending_approval(saga: SagaState) -> Approval:
+    """Return the request that awaits a decision. Raises OperationRefused."""
+    for approval in reversed(saga.approvals):
+        if approval.state is ApprovalState.PENDING:
+            return approval
+    with _tag_refusal_with_command(saga):
+        raise OperationRefused("not_awaiting_approval", describe_progress(saga))
 
 
 def _apply_with_unit(beside: Beside, unit: CommitUnit, conn: Connection) -> None:

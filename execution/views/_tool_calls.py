@@ -70,13 +70,19 @@ def _unsupported_request(view: CommandView) -> str:
 
 def with_undeclared_arguments(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
     """Flag the arguments that the tool's schema does not declare."""
-    name, server = wrapped_tool_name(saga.root.command_type), catalog.servers.get(saga.root.object_kind)
-    if server is None or name not in server.tools:
-        return view
-    paths = tuple(server.tools[name].undeclared(unsealed_plan(saga)["arguments"].get("arguments", {})))
+    paths = undeclared_arguments(saga, catalog)
     if not paths:
         return view
     return replace(view, undeclared_arguments=paths, warnings=(undeclared_warning(paths), *view.warnings))
+
+
+def undeclared_arguments(saga: SagaState, catalog: Catalog) -> tuple[str, ...]:
+    """Return the paths of a wrapped call's arguments that the tool's schema does not declare."""
+    name = wrapped_tool_name(saga.root.command_type)
+    server = catalog.servers.get(saga.root.object_kind)
+    if server is None or name not in server.tools:
+        return ()
+    return tuple(server.tools[name].undeclared(unsealed_plan(saga)["arguments"].get("arguments", {})))
 
 
 def with_media_apart(view: CommandView) -> CommandView:

@@ -165,6 +165,18 @@ class StatusReader:
 
         return await self._store.read(read_journal)
 
+    def read_view(self, conn: Connection, command_id: str) -> CommandView | None:
+        """Like `view`, in a snapshot that is already open."""
+        return self._view_for_command_id(conn, command_id)
+
+    def read_listed_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
+        """Return the statuses that `list_commands` gives, in a snapshot that is already open."""
+        return self._load_status_views(conn, roots)
+
+    def read_listed_view(self, conn: Connection, root: Command) -> CommandView:
+        """Like `read_listed_views` for one command, and without reading ahead."""
+        return self._load_status_view(conn, root.command_id)
+
     def _view_for_command_id(self, conn: Connection, command_id: str) -> CommandView | None:
         command = registry.find(conn, command_id)
         if command is None:

@@ -16,6 +16,7 @@ from execution.store._approvals.pending import APPROVAL, ApprovalFilter, Pending
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store.connection import Connection
+from server._approvals.live_article import read_referenced_text
 from server.console._approvals.pending import LISTED_MAX, OVERDUE_MS
 from server.installation import Installation
 from server.jobs._pending_groups import ALIKE_SHOWN
@@ -99,3 +100,8 @@ def _approval_group(of: PendingGroup, views: list[CommandView]) -> ApprovalGroup
     """Build a group, omitting held commands, which have their own section."""
     shown = tuple(view for view in views if view.state == "AWAITING_APPROVAL" and view.approval.state == "PENDING")
     return ApprovalGroup(of=of, views=shown, more=max(0, of.count - len(views)))
+
+
+async def referenced_text(at: Installation, ref: str | None) -> str:
+    """Return the referenced content, or an empty string if there is no reference."""
+    return await at.store.read(lambda conn: read_referenced_text(conn, ref))

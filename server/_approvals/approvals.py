@@ -6,41 +6,49 @@ names one request and one hash. Its signature is verified against the configured
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
+from execution.admin.operations import OperationRefused, _pending_approval
 from execution.core._calls.attachments import full_subject
 from execution.core._calls.order import held_after
 from execution.core._calls.requests import SAME_VALUES_AS, VALUES_KEYS
-from execution.core._calls.tools import wrapped_tool_name
 from execution.core._plans.groups import is_group
 from execution.core._principals import PERSON
 from execution.core._run_time import run_time_ms, split_run_time, timed_signature
 from execution.core.command import Approval, SagaState, parse_params
 from execution.core.states import ApprovalState
+from execution.engine.reauthorization import load_authorizations
 from execution.policy._emergency import split_signature
 from execution.policy._permissions import OWN_CHANGE
 from execution.policy.approvers import approval_statement
-from execution.proposal import ApprovalView, CommandView
-from execution.store._access import changes
+from execution.proposal import ApprovalView
+from execution.store._access import authority, changes
 from execution.store._approvals import emergencies
-from execution.store._objects.same_object import Unfinished
+from execution.store._batches.jobs import PrefetchingWork
+from execution.store._batches.lockstep import read_each
+from execution.store._commands import registry
+from execution.store._objects.same_object import Unfinished, load_unfinished
 from execution.store._objects.same_values import unknown_with_same_values
+from execution.store._reads.rechecks import find_recheck
 from execution.store.connection import Connection
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
+from execution.views._tool_calls import undeclared_arguments
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.operation_errors import explain_refusals
-from server._approvals.blockers import authorization_problem, blockers_of
-from server._approvals.live_article import live_article, referenced_text, with_revision
+from server._approvals.blockers import blockers_of, read_authorization_problem
+from server._approvals.live_article import read_live_article, read_referenced_text, with_revision
 from server._approvals.notes import approval_notes
 from server._approvals.plan_screen import PlanApprovalScreen
+from server._approvals.recent_calls import RECENT_CALLS_MAX, RECENT_MS, each_with_recent_calls, with_recent_calls
 from server._approvals.related_requests import same_values_caution
 from server._approvals.request import (
     FOR_MACHINES,
@@ -74,14 +82,11 @@ __all__ = [
     "freeze_delay",
     "load_last_request",
     "load_pending_approval",
+    "read_pending_approvals",
     "remaining_blockers",
     "sign_with_local_key",
     "statement_to_sign",
 ]
-
-RECENT_CALLS_MAX: Final = 5
-RECENT_MS: Final = 7 * 86_400_000
-_RecentCalls = dict[tuple[str, str], tuple[CommandView, ...]]
 
 
 def freeze_delay(at: Installation, shown: RequestScreen) -> str | None:
@@ -110,41 +115,79 @@ async def remaining_blockers(at: Installation, shown: RequestScreen) -> list[str
     return blockers
 
 
-async def load_pending_approval(
-    at: Installation, command_id: str, *, cache: _RecentCalls | None = None, unfinished: Unfinished | None = None
-) -> RequestScreen:
-    """Load a command's pending approval request. The requests of a list share `cache` and `unfinished`."""
+async def load_pending_approval(at: Installation, command_id: str, *, cache: object = None) -> RequestScreen:
+    """Load a command's pending approval request, from one snapshot. Raises CommandFailed.
+
+    `cache` has no effect, and is accepted for released programs. A list uses `read_pending_approvals`.
+    """
+
+    def prefetch(conn: Connection) -> None:
+        registry.find(conn, command_id)
+        authority.find_grant(conn, command_id)
+        load_authorizations(conn, command_id, 0)
+        find_recheck(conn, command_id, 0)
+        registry.load_saga(conn, command_id)  # last, because a rehearsal ends when it finds no saga
+
+    def read_journal(conn: Connection) -> RequestScreen:
+        screen = _with_advice(at, conn, _read_pending(at, conn, command_id), None)
+        return with_recent_calls(at, conn, screen)
+
     async with explain_refusals():
-        saga, approval = await at.operations().pending(command_id)
+        return await at.store.read(PrefetchingWork(read_journal, prefetch, reads_more=True))
+
+
+def read_pending_approvals(at: Installation, conn: Connection, command_ids: Sequence[str]) -> list[RequestScreen]:
+    """Like `load_pending_approval` for a list. It omits a request that was decided or cannot be shown."""
+
+    def read_if_pending(conn: Connection, command_id: str) -> RequestScreen | None:
+        try:
+            return _read_pending(at, conn, command_id)
+        except (OperationRefused, CommandFailed):
+            return None
+
+    pending = [screen for screen in read_each(conn, command_ids, read_if_pending) if screen is not None]
+    if not pending:
+        return []
+    unfinished = load_unfinished(conn, at.tenant)
+    advised = read_each(conn, pending, lambda conn, screen: _with_advice(at, conn, screen, unfinished))
+    return each_with_recent_calls(at, conn, advised)
+
+
+def _read_pending(at: Installation, conn: Connection, command_id: str) -> RequestScreen:
+    command = registry.find(conn, command_id)
+    if command is None:
+        raise OperationRefused("unknown_command")
+    saga = registry.load_saga(conn, command.root_id)
+    approval = _pending_approval(saga)
     subject = full_subject(saga, approval)
     # Nobody may sign a request that cannot be shown in full.
     if subject is None:
         raise _missing_arguments_error(command_id)
-    screen = await _load_screen(at, saga, approval, subject)
+    screen = _read_screen(at, conn, saga, approval, subject)
     if isinstance(screen, PlanApprovalScreen) and not screen.group.complete:
         raise _missing_arguments_error(command_id)
+    return screen
 
-    # What follows helps the approver to decide, and is not part of what they sign.
-    view = None
-    if wrapped_tool_name(saga.root.command_type):
-        view = await at.status.view(saga.root.command_id)
+
+def _with_advice(
+    at: Installation, conn: Connection, screen: RequestScreen, unfinished: Unfinished | None
+) -> RequestScreen:
+    """Add what helps the approver to decide, and is not part of what they sign."""
+    saga = screen.saga
+    # The queries that every kind of request makes come first, so that the requests of a list make them together.
     screen = replace(
         screen,
-        notes=await at.store.read(lambda conn: approval_notes(conn, saga, at.clock.now_ms(), at.config, unfinished)),
+        high_risk=_is_high_risk(at, conn, saga),
+        approve_by_ms=approve_by_ms(conn, saga, screen.approval),
+        unauthorized=read_authorization_problem(at, conn, saga),
+        notes=approval_notes(conn, saga, at.clock.now_ms(), at.config, unfinished),
         held_after=held_after(saga),
-        undeclared=view.undeclared_arguments if view else (),
-        approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),
-        unauthorized=await authorization_problem(at, saga),
+        undeclared=undeclared_arguments(saga, at.catalog),
     )
-    if SAME_VALUES_AS in subject:
-        screen = replace(screen, same_values=await at.store.read(lambda conn: same_values_caution(conn, saga)))
-    is_single_call = "arguments" in subject and not is_group(saga.root)
-    if is_single_call:
-        screen = replace(screen, recent=await _recent_calls(at, saga, cache))
-    screen = replace(screen, high_risk=await _is_high_risk(at, saga))
-    if "tags" in subject:
-        kept_drafts = await at.store.read(lambda conn: earlier_kept_drafts(conn, saga.root))
-        screen = replace(screen, kept_drafts=kept_drafts)
+    if SAME_VALUES_AS in screen.subject:
+        screen = replace(screen, same_values=same_values_caution(conn, saga))
+    if "tags" in screen.subject:
+        screen = replace(screen, kept_drafts=earlier_kept_drafts(conn, saga.root))
     return screen
 
 
@@ -161,21 +204,21 @@ async def load_last_request(at: Installation, saga: SagaState) -> RequestScreen 
     subject = full_subject(saga, approval)
     if subject is None:
         return None
-    return await _load_screen(at, saga, approval, subject)
+    return await at.store.read(lambda conn: _read_screen(at, conn, saga, approval, subject))
 
 
-async def _load_screen(
-    installation: Installation, saga: SagaState, approval: Approval, subject: dict[str, Any]
+def _read_screen(
+    installation: Installation, conn: Connection, saga: SagaState, approval: Approval, subject: dict[str, Any]
 ) -> RequestScreen:
     """Load the content that the signature covers, as the screen of a plan, a call or a built-in intent."""
     subject = with_revision(subject)
     plan = None
     if is_group(saga.root):
-        plan = await installation.store.read(lambda conn: load_group(conn, saga))
-    proposed = await referenced_text(installation, subject.get("content_ref"))
+        plan = load_group(conn, saga)
+    proposed = read_referenced_text(conn, subject.get("content_ref"))
     live = None
     if approval.state is ApprovalState.PENDING:
-        live = await live_article(installation, saga, subject)
+        live = read_live_article(installation, conn, saga, subject)
 
     if plan is not None:
         return PlanApprovalScreen(
@@ -184,37 +227,16 @@ async def _load_screen(
     if "arguments" not in subject:
         return ApprovalScreen(approval=approval, subject=subject, proposed=proposed, live=live, saga=saga)
     call = CustomApprovalScreen(approval=approval, subject=subject, proposed=proposed, live=live, saga=saga)
-    articles = [*call.html_arguments(), *[await referenced_text(installation, ref) for ref in call.articles_read()]]
+    articles = [*call.html_arguments(), *[read_referenced_text(conn, ref) for ref in call.articles_read()]]
     return replace(call, proposed="<hr>".join(articles)) if articles else call
 
 
-async def _is_high_risk(installation: Installation, saga: SagaState) -> bool:
+def _is_high_risk(installation: Installation, conn: Connection, saga: SagaState) -> bool:
     """Whether the configuration or the token's decision classes the command as high-risk."""
-    from execution.store._access.authority import find_decision
-
-    decision = await installation.store.read(lambda conn: find_decision(conn, saga.root.decision_id))
+    decision = authority.find_decision(conn, saga.root.decision_id)
     configured_risk = installation.catalog.risk_minimum(saga.root).risk
     decision_risk = decision.risk_class if decision else None
     return RiskClass.HIGH in (configured_risk, decision_risk)
-
-
-async def _recent_calls(
-    installation: Installation, saga: SagaState, cache: _RecentCalls | None
-) -> tuple[CommandView, ...]:
-    """Return the latest other calls of the same tool at the same place."""
-    from execution.store._commands.registry import RootFilter
-
-    if cache is None:
-        cache = {}
-    root = saga.root
-    since_ms = root.created_at_ms - RECENT_MS
-    same_tool = RootFilter(tenant=root.tenant, command_type=root.command_type, site=root.site, since_ms=since_ms)
-    key = (root.command_type, root.site)
-    if key not in cache:
-        # One more is loaded, because the list may include this command.
-        cache[key] = await installation.status.list_commands(same_tool, RECENT_CALLS_MAX + 1)
-    other_calls = tuple(view for view in cache[key] if view.command_id != root.command_id)
-    return other_calls[:RECENT_CALLS_MAX]
 
 
 def statement_to_sign(shown: RequestScreen, name: str, *, run_at_ms: int | None = None) -> bytes:

@@ -41,33 +41,41 @@ def ended_access_problem(at: Installation, saga: SagaState) -> str | None:
 
 async def authorization_problem(at: Installation, saga: SagaState) -> str | None:
     """Explain why the command is not authorized before its pivot, and what helps, or return None."""
+    return await at.store.read(
+        PrefetchingWork(lambda conn: read_authorization_problem(at, conn, saga), reads_more=True)
+    )
+
+
+def read_authorization_problem(at: Installation, conn: Connection, saga: SagaState) -> str | None:
+    """Like `authorization_problem`, in a snapshot that is already open."""
     if ended := ended_access_problem(at, saga):
         return ended
-    root, policy = saga.root, at.catalog.policy_hash(saga.root)
-
-    def read_journal(conn: Connection) -> str | None:
-        now_ms = expiry_clock_ms(conn, at.clock.now_ms())
-        if any(
-            terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
-            for terms in unused_reauthorizations(conn, saga)
-        ):
-            return None
-        if any(
-            not scope.startswith(FREEZING) for scope in authority.restricted_scopes(conn, command_scopes(root, None))
-        ):
-            return "This command's authorization was revoked (see `remit freeze ls`)."
-        grant = authority.find_grant(conn, root.command_id)
-        schedule = long_schedule_of(root)
-        approval = saga.approval_pending_or_given()
-        renewed_ms = offered_renewal_ms(conn, approval) if approval else 0
-        if grant is None or max(schedule.until_ms if schedule else grant.grant_until_ms, renewed_ms) <= now_ms:
-            if approval and signed_renewal_ms(approval) > now_ms:
-                return _ACCESS_EXPIRED if renewed_ms else "The agent's access was ended."
-            return "This command's authorization has expired."
-        if grant.policy_hash not in ("", policy):
-            return "The configuration changed after this command was accepted."
+    problem = _grant_problem(at, conn, saga)
+    if problem is None:
         return None
-
-    problem = await at.store.read(PrefetchingWork(read_journal, reads_more=True))
     renew = "renew that access or " if problem == _ACCESS_EXPIRED else ""
-    return problem and f"{problem} It will not continue until you {renew}run `remit reauthorize {root.command_id}`."
+    return f"{problem} It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."
+
+
+def _grant_problem(at: Installation, conn: Connection, saga: SagaState) -> str | None:
+    root = saga.root
+    policy = at.catalog.policy_hash(root)
+    now_ms = expiry_clock_ms(conn, at.clock.now_ms())
+    if any(
+        terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
+        for terms in unused_reauthorizations(conn, saga)
+    ):
+        return None
+    if any(not scope.startswith(FREEZING) for scope in authority.restricted_scopes(conn, command_scopes(root, None))):
+        return "This command's authorization was revoked (see `remit freeze ls`)."
+    grant = authority.find_grant(conn, root.command_id)
+    schedule = long_schedule_of(root)
+    approval = saga.approval_pending_or_given()
+    renewed_ms = offered_renewal_ms(conn, approval) if approval else 0
+    if grant is None or max(schedule.until_ms if schedule else grant.grant_until_ms, renewed_ms) <= now_ms:
+        if approval and signed_renewal_ms(approval) > now_ms:
+            return _ACCESS_EXPIRED if renewed_ms else "The agent's access was ended."
+        return "This command's authorization has expired."
+    if grant.policy_hash not in ("", policy):
+        return "The configuration changed after this command was accepted."
+    return None

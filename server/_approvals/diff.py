@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from execution.core._reviews.verdicts import only_page_differs
 from execution.store._commands import artifacts
+from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text._line_diff import (
     BLANK_LINES_MIN,
@@ -76,7 +77,12 @@ async def load_comparisons(store: Store, facts: Mapping[str, Any], *, whole: boo
 
 async def read_text(store: Store, ref: str | None) -> str:
     """Return a stored text, or a placeholder if it is gone."""
+    return await store.read(lambda conn: stored_text(conn, ref))
+
+
+def stored_text(conn: Connection, ref: str | None) -> str:
+    """Like `read_text`, in a snapshot that is already open."""
     if ref is None:
         return GONE
-    found = await store.read(lambda conn: artifacts.get(conn, ref.rpartition("/")[2]))
+    found = artifacts.get(conn, ref.rpartition("/")[2])
     return GONE if found is None or found.content is None else found.content.decode("utf-8", "replace")

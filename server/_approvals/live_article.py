@@ -4,44 +4,60 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
-from execution.core.command import SagaState
+from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import Verdict
 from execution.engine.gates import approval_subject
-from server._approvals.diff import read_text
+from execution.store._batches.lockstep import read_each
+from execution.store._commands import registry
+from execution.store.connection import Connection
+from server._approvals.diff import stored_text
 from server._approvals.request import LiveArticle
 from server.installation import Installation
 
+_VERSIONS_MAX: Final = 100
+
 
 async def live_article(at: Installation, saga: SagaState, subject: Mapping[str, Any]) -> LiveArticle | None:
+    """Like `read_live_article`, in a snapshot of its own."""
+    return await at.store.read(lambda conn: read_live_article(at, conn, saga, subject))
+
+
+def read_live_article(
+    at: Installation, conn: Connection, saga: SagaState, subject: Mapping[str, Any]
+) -> LiveArticle | None:
     """Return the article to compare with: as read from the site, or else the newest live version in the journal.
 
     Texts that a `rebase` ruling accepted as the new baseline override the journal's.
     """
-    from execution.store._commands.registry import RootFilter
-
     root, rebased = saga.root, _rebased_text_refs(saga)
     if root.object_kind != ARTICLE or subject.get("target", {}).get("mode") == "recreate":
         return None
-    wanted = RootFilter(tenant=root.tenant, workflow_id=root.workflow_id)
-    views = [
-        view for view in await at.status.list_commands(wanted, 100) if view.live and view.command_id != root.command_id
-    ]
-    newest = max(views, key=lambda view: view.object_version, default=None)
-    known = await at.status.saga(newest.command_id) if newest is not None else None
+    known = _newest_live_version(at, conn, root)
     fields = _approved_fields(known) if known is not None and "edits" not in subject else {}
     if replaced := subject.get("replaces"):
-        return LiveArticle(fields={**fields, **replaced}, content=await referenced_text(at, replaced["content_ref"]))
+        return LiveArticle(fields={**fields, **replaced}, content=read_referenced_text(conn, replaced["content_ref"]))
     if known is None and not rebased:
         return None
-    texts = {name: await read_text(at.store, ref) for name, ref in rebased.items()}
+    texts = {name: stored_text(conn, ref) for name, ref in rebased.items()}
     content = texts.pop("content", None)
     return LiveArticle(
         fields={**fields, **texts},
-        content=await referenced_text(at, fields.get("content_ref")) if content is None else content,
+        content=read_referenced_text(conn, fields.get("content_ref")) if content is None else content,
     )
+
+
+def _newest_live_version(at: Installation, conn: Connection, root: Command) -> SagaState | None:
+    wanted = registry.RootFilter(tenant=root.tenant, workflow_id=root.workflow_id)
+    versions, _ = registry.page_of_roots(conn, wanted, limit=_VERSIONS_MAX)
+    others = [each for each in versions if each.command_id != root.command_id]
+    live = [view for view in read_each(conn, others, at.status.read_listed_view) if view.live]
+    if not live:
+        return None
+    newest = max(live, key=lambda view: view.object_version)
+    return registry.load_saga(conn, newest.command_id)
 
 
 def with_revision(subject: dict[str, Any]) -> dict[str, Any]:
@@ -72,6 +88,6 @@ def _rebased_text_refs(saga: SagaState) -> dict[str, str | None]:
     return {}
 
 
-async def referenced_text(at: Installation, ref: str | None) -> str:
+def read_referenced_text(conn: Connection, ref: str | None) -> str:
     """Return the referenced content, or an empty string if there is no reference."""
-    return await read_text(at.store, ref) if ref else ""
+    return stored_text(conn, ref) if ref else ""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Final
 
 from execution.core._calls.attachments import REQUEST_ID, full_subject
@@ -15,10 +14,12 @@ from execution.core._plans.groups import is_group
 from execution.core._principals import PERSON
 from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
+from execution.store._approvals import attention
+from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store._objects import history as object_history
 from execution.store.connection import Connection
-from server._approvals.diff import read_text, unified_diff
+from server._approvals.diff import stored_text, unified_diff
 from server._approvals.live_article import with_revision
 from server._approvals.request import FOR_MACHINES, SHOWN_SEPARATELY, RequestScreen, _fact_rows
 from server.installation import Installation
@@ -72,21 +73,26 @@ class RevisionComparison:
 
 async def compare_with_rejected(at: Installation, shown: RequestScreen) -> RevisionComparison | None:
     """Return the comparison, or None if the proposal does not follow a rejection."""
+    return await at.store.read(lambda conn: read_comparison(conn, shown))
+
+
+def read_comparison(conn: Connection, shown: RequestScreen) -> RevisionComparison | None:
+    """Like `compare_with_rejected`, in a snapshot that is already open."""
     root = shown.saga.root
-    candidates = await at.store.read(partial(_rejected_version, root))
+    candidates = _rejected_version(root, conn)
     corrected_id = shown.subject.get(CORRECTS)
     if not candidates and corrected_id and not is_group(root):
-        candidates = await at.store.read(partial(_if_rejected, corrected_id))
+        candidates = _if_rejected(corrected_id, conn)
     # With a request ID, there is no need to guess: the agent's other calls belong to other requests.
     if not candidates and "arguments" in shown.subject and REQUEST_ID not in shown.subject:
-        candidates = await at.store.read(partial(_calls_awaiting_revision, root))
+        candidates = _calls_awaiting_revision(root, conn)
     if not candidates:
         return None
-    new, revisions = await _comparable_texts(at, root, shown.subject), []
+    new, revisions = _comparable_texts(conn, root, shown.subject), []
     for saga in candidates:
         rejection, changes = saga.approvals[-1], None
         if (subject := full_subject(saga, rejection)) is not None:
-            old = await _comparable_texts(at, root, with_revision(subject))
+            old = _comparable_texts(conn, root, with_revision(subject))
             pairs = {name: (old.get(name, ""), new.get(name, "")) for name in new | old}
             changes = {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
         same_object = saga.root.workflow_id == root.workflow_id or saga.root.command_id == corrected_id
@@ -114,22 +120,15 @@ def _if_rejected(command_id: str, conn: Connection) -> list[SagaState]:
 
 def _calls_awaiting_revision(root: Command, conn: Connection) -> list[SagaState]:
     """Find the agent's calls of this tool that await a revision, newest first. A revision may have a new key."""
-    wanted = registry.RootFilter(
-        tenant=root.tenant,
-        principal=root.principal,
-        command_type=root.command_type,
-        site=root.site,
-        since_ms=root.created_at_ms - CALLS_WITHIN_MS,
-    )
-    calls, _ = registry.page_of_roots(conn, wanted, limit=CALLS_MAX)
-    done = (call for call in calls if call.state is State.SUCCESS and (call.completed_at_ms or 0) < root.created_at_ms)
+    calls = attention.latest_calls_like(conn, root, root.created_at_ms - CALLS_WITHIN_MS, CALLS_MAX)
+    done = (call for call in calls if call.state == State.SUCCESS and (call.completed_at_ms or 0) < root.created_at_ms)
     answered_ms = max((call.created_at_ms for call in done), default=0)
-    returned = (call for call in calls if call.error_code == RejectionReason.CHANGES_REQUESTED.code)
-    sagas = (registry.load_saga(conn, call.command_id) for call in returned)
+    returned = [call.command_id for call in calls if call.error_code == RejectionReason.CHANGES_REQUESTED.code]
+    sagas = read_each(conn, returned, registry.load_saga)
     return [saga for saga in sagas if answered_ms < (saga.approvals[-1].decided_at_ms or 0) <= root.created_at_ms]
 
 
-async def _comparable_texts(at: Installation, root: Command, subject: dict[str, Any]) -> dict[str, str]:
+def _comparable_texts(conn: Connection, root: Command, subject: dict[str, Any]) -> dict[str, str]:
     if "arguments" in subject:
         arguments = subject["arguments"]
         wrapped = wrapped_tool_name(root.command_type) and arguments.keys() == {"arguments"}
@@ -138,7 +137,7 @@ async def _comparable_texts(at: Installation, root: Command, subject: dict[str, 
     for label, text in _fact_rows(subject, _NOT_COMPARED):
         texts[label] = f"{texts[label]}\n{text}" if label in texts else text
     if reference := subject.get("content_ref"):
-        texts["content"] = await read_text(at.store, reference)
+        texts["content"] = stored_text(conn, reference)
     return texts
 
 

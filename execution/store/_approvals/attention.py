@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, exists, func, select
+from sqlalchemy import Connection, bindparam, exists, func, select
 
 from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import TOOL_ERROR
@@ -14,8 +14,9 @@ from execution.core.states import ApprovalState, ReviewKind, State
 from execution.store import schema
 from execution.store._approvals.dropped_writes import dropped_writes
 from execution.store._approvals.recent import is_recent
-from execution.store._commands.registry import C
+from execution.store._commands.registry import ROOTS, C
 from execution.store._sql.rows import REVIEW
+from execution.store._sql.statements import CompiledQuery
 
 _ENDED_ON_PURPOSE: Final = (
     "rejected",
@@ -45,6 +46,32 @@ class WaitingRequest(NamedTuple):
     capability_id: str
     blockers: str
     decided_by: str | None
+
+
+class CallOutcome(NamedTuple):
+    """How far a call has got, without its contents."""
+
+    command_id: str
+    state: str
+    error_code: str | None
+    created_at_ms: int
+    completed_at_ms: int | None
+
+
+_LATEST_CALLS: Final = CompiledQuery(
+    select(*(C[name] for name in CallOutcome._fields))
+    .where(ROOTS, C.tenant == bindparam("tenant_"), C.principal == bindparam("principal_"))
+    .where(C.command_type == bindparam("type_"), C.site == bindparam("site_"), C.created_at_ms >= bindparam("since_"))
+    .order_by(C.created_at_ms.desc(), C.command_id.desc())
+    .limit(bindparam("limit_")),
+    *("tenant_", "principal_", "type_", "site_", "since_", "limit_"),
+)
+
+
+def latest_calls_like(conn: Connection, root: Command, since_ms: int, limit: int) -> list[CallOutcome]:
+    """Return the calls that the command's agent has proposed with the same tool at the same place, newest first."""
+    rows = _LATEST_CALLS.rows(conn, root.tenant, root.principal, root.command_type, root.site, since_ms, limit)
+    return [CallOutcome(*row) for row in rows]
 
 
 def waiting_requests(conn: Connection, tenant: str, now_ms: int) -> list[WaitingRequest]:

@@ -4,10 +4,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from sqlalchemy import Connection
 from sqlalchemy.exc import NoResultFound
@@ -20,6 +21,7 @@ from execution.store.errors import CommandNotFound
 
 T = TypeVar("T")
 Results = dict[Statement, list[Any]]
+_PLACEHOLDER: Final = re.compile("%[%s]")
 
 
 class _SnapshotEnded(Exception):
@@ -48,11 +50,7 @@ def read_ahead(
             groups.append(by_sql.setdefault(query[0], [query]))
     results: Results = {query: [] for group in groups for query in group}
     for group, rows in zip(groups, fetch(conn, list(map(_combine_queries, groups))), strict=True):
-        if len(group) == 1:
-            results[group[0]] = list(rows)
-        else:
-            for row in rows:
-                results[group[row[0] - 1]].append(row[1:])
+        distribute_rows(group, rows, results)
     return results
 
 
@@ -91,7 +89,8 @@ def answer_without_server(conn: Connection, job: StoreJob, results: Results) -> 
 @contextmanager
 def prefetched(conn: Connection, queries: Callable[[], Sequence[Statement]]) -> Iterator[None]:
     """On PostgreSQL, make these queries of the block in one round trip first. The block must not change their rows."""
-    if conn.dialect.name == "sqlite":
+    is_in_lockstep = not isinstance(conn, Connection)  # `read_each` combines the queries of its items itself
+    if conn.dialect.name == "sqlite" or is_in_lockstep:
         yield
         return
     with answering_from_prefetch(conn, read_ahead(conn, queries()).get):
@@ -116,21 +115,39 @@ def rehearsed_queries(conn: Connection, rehearsals: Iterable[Callable[[Connectio
 
 
 def _combine_queries(group: Sequence[Statement]) -> Statement:
+    if len(group) == 1:
+        return group[0]
     sql, values = group[0]
-    return (
-        group[0]
-        if len(group) == 1
-        else (_for_each_values_sql(sql, len(values)), (bulk.JsonRows([each for _, each in group]),))
-    )
+    all_as_text = ("",) * len(values)
+    return for_each_values_sql(sql, all_as_text), (bulk.JsonRows([each for _, each in group]),)
 
 
-@lru_cache(maxsize=128)
-def _for_each_values_sql(sql: str, parameters: int) -> str:
+def distribute_rows(group: Sequence[Statement], rows: Sequence[Any], results: Results) -> None:
+    """Add the rows of a group's statement to the results of its queries. They begin with a number, counted from 1."""
+    if len(group) == 1:
+        results[group[0]] = list(rows)
+        return
+    for row in rows:
+        results[group[row[0] - 1]].append(row[1:])
+
+
+@lru_cache(maxsize=256)
+def for_each_values_sql(sql: str, casts: tuple[str | None, ...]) -> str:
     """Return SQL that runs the query for each array of values, and puts the array's number before each row.
 
-    OFFSET keeps the planner from turning the lookups into one join.
+    `casts` has an entry for each parameter of the query: how to convert the array's next value, or None to leave it a
+    parameter. OFFSET keeps the planner from turning the lookups into one join.
     """
-    query = (sql % tuple(f"(given.v ->> {place})" for place in range(parameters))).replace("%", "%%")
+    replacements = []
+    place = 0
+    for cast in casts:
+        if cast is None:
+            replacements.append("%s")
+        else:
+            replacements.append(f"(given.v ->> {place}){cast}")
+            place += 1
+    remaining = iter(replacements)
+    query = _PLACEHOLDER.sub(lambda found: "%%" if found[0] == "%%" else next(remaining), sql)
     return (
         "SELECT given.n, found.* FROM jsonb_array_elements(%s::jsonb) WITH ORDINALITY given(v, n),"
         f" LATERAL (SELECT * FROM ({query}) q OFFSET 0) found"

@@ -130,6 +130,11 @@ class CompiledStatements:
             locks.resource, locks.tenant, locks.resource, locks.owner, within=locks.tenant
         )
 
+    @property
+    def dialect(self) -> Dialect:
+        """The dialect with positional parameters, which the driver's statements need."""
+        return self._dialect
+
     def _compile_lookups(self, table: Table) -> tuple[str, str]:
         """Compile admission's queries: the command with a key, and the sagas on an object."""
         c, tenant = table.c, table.c.tenant == bindparam("tenant_")

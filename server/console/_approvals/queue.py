@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,7 +20,6 @@ from execution.core._calls.undo import undoes
 from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
-from execution.store._objects.same_object import load_unfinished
 from execution.views._change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
@@ -120,12 +118,8 @@ async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallV
 async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> list[QueueItem]:
     """Load the proposals with their contents."""
     items: list[QueueItem] = []
-    recent: dict[tuple[str, str], tuple[CommandView, ...]] = {}
-    unfinished = await visit.at.store.read(lambda conn: load_unfinished(conn, visit.at.tenant)) if command_ids else ()
-    for command_id in command_ids:
-        with suppress(CommandFailed):  # someone else has just decided it
-            shown = await approvals.load_pending_approval(visit.at, command_id, cache=recent, unfinished=unfinished)
-            items.append(await _queue_item(visit, shown))
+    for shown in await visit.at.store.read(lambda conn: approvals.read_pending_approvals(visit.at, conn, command_ids)):
+        items.append(await _queue_item(visit, shown))
     return items
 
 

@@ -1,0 +1,74 @@
+"""Adds the latest other calls of the same tool to a request, because a reworded retry is a separate command."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from execution.core._plans.groups import is_group
+from execution.core.command import Command
+from execution.store._batches.lockstep import read_each
+from execution.store._commands import registry
+from execution.store.connection import Connection
+from server._approvals.request import RequestScreen
+from server.installation import Installation
+
+RECENT_CALLS_MAX: Final = 5
+RECENT_MS: Final = 7 * 86_400_000
+
+_Tool = tuple[str, str, str]
+"""A tenant, a command type and a place."""
+
+
+def with_recent_calls(at: Installation, conn: Connection, screen: RequestScreen) -> RequestScreen:
+    """Return the screen with its `recent`, if it shows a single call."""
+    if not _is_single_call(screen):
+        return screen
+    call = screen.saga.root
+    others = _others_among(_latest_of_tool(conn, call), call)
+    return replace(screen, recent=at.status.read_listed_views(conn, others))
+
+
+def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence[RequestScreen]) -> list[RequestScreen]:
+    """Like `with_recent_calls` for a list. A status that several of the screens show is built once."""
+    calls = [screen.saga.root for screen in screens if _is_single_call(screen)]
+    latest = _latest_by_tool(conn, calls)
+    recent = {call.command_id: _others_among(latest[_tool_of(call)], call) for call in calls}
+    distinct = {other.command_id: other for others in recent.values() for other in others}
+    views = {view.command_id: view for view in read_each(conn, distinct.values(), at.status.read_listed_view)}
+
+    def with_own(screen: RequestScreen) -> RequestScreen:
+        others = recent.get(screen.saga.root.command_id, ())
+        return replace(screen, recent=tuple(views[other.command_id] for other in others))
+
+    return [with_own(screen) for screen in screens]
+
+
+def _is_single_call(screen: RequestScreen) -> bool:
+    return "arguments" in screen.subject and not is_group(screen.saga.root)
+
+
+def _tool_of(call: Command) -> _Tool:
+    return call.tenant, call.command_type, call.site
+
+
+def _latest_by_tool(conn: Connection, calls: Sequence[Command]) -> dict[_Tool, Sequence[Command]]:
+    """Each tool is searched as far back as its oldest call needs."""
+    oldest: dict[_Tool, Command] = {}
+    for call in sorted(calls, key=lambda each: each.created_at_ms):
+        oldest.setdefault(_tool_of(call), call)
+    return dict(zip(oldest, read_each(conn, oldest.values(), _latest_of_tool), strict=True))
+
+
+def _latest_of_tool(conn: Connection, call: Command) -> Sequence[Command]:
+    since_ms = call.created_at_ms - RECENT_MS
+    wanted = registry.RootFilter(tenant=call.tenant, command_type=call.command_type, site=call.site, since_ms=since_ms)
+    # One more is loaded, because the list may include the call itself.
+    return registry.page_of_roots(conn, wanted, limit=RECENT_CALLS_MAX + 1)[0]
+
+
+def _others_among(latest: Sequence[Command], call: Command) -> list[Command]:
+    since_ms = call.created_at_ms - RECENT_MS
+    others = [each for each in latest if each.command_id != call.command_id and each.created_at_ms >= since_ms]
+    return others[:RECENT_CALLS_MAX]
