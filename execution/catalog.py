@@ -77,6 +77,8 @@ class Plan:
     """The erasable documents of a plan's calls."""
     objects: tuple[str, ...] = ()
     """Hashes of the external objects that it changes (`execution.core._calls.objects`). Admission fills them in."""
+    normal_key: str = ""
+    """A hash that the other spellings of the call share, if its tool can tell. No signature or key depends on it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -283,6 +285,8 @@ class CatalogEntry:
     """Reads how the write of a successful command is doing. It gets the context of that step."""
     added_steps: Callable[[], AddedStepSupport] | None = None
     """Loads the support for added steps, which most homes never need."""
+    normal_key: Callable[[str, Mapping[str, Any]], str] = lambda place, arguments: ""
+    """Returns `Plan.normal_key` for the frozen arguments of a stored command."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,6 +18,7 @@ from execution.core.kinds import kind_of
 
 NOBODY: Final = "nobody"
 """The value of `WaitingFor.who` when no person has to act."""
+RUNS_ONCE_ADVICE: Final = "A request runs only once. A separate job needs its own `request_id`: never invent one."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,6 +159,8 @@ class AcceptedProposal:
     """It has a request ID, but its key belongs to a command that was not proposed with that ID."""
     is_reordered: bool = False
     """It duplicates a command whose objects have their members in another order."""
+    is_final: bool = False
+    """It duplicates the command that has completed its request, so that its ID can start no other."""
 
 
 class IntakeRefused(Exception):

@@ -129,6 +129,7 @@ SQL_CHANGE: Final = Write(
     labels=("title",),
     is_idempotent=lambda args: load("SQL_TOOL.is_idempotent")(args),
     still_shows=deferred("SQL_TOOL.still_shows"),
+    normal_form=lambda args, settings: load("normal_form")(args.statements, settings.kind),
     facts=SqlFacts,
     similar=("tables", "statements", "columns", "rows"),
 )

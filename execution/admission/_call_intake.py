@@ -129,7 +129,7 @@ class CallIntake:
                 await self._store.hot(lambda conn: repetition_key_suffix(conn, newest, incoming))
         repeats = None if follows else repeat_of
         if repeats is None and proposal.request is not None and not call.uses:
-            other = await self._store.hot(lambda conn: _same_call_with_effect(conn, incoming))
+            other = await self._store.hot(lambda conn: _same_call_with_effect(conn, incoming, incoming.plan.normal_key))
             if other is not None:
                 _requests.check_may_repeat(proposer, other)
                 repeats = other.command_id
@@ -160,9 +160,9 @@ class CallIntake:
         )
 
 
-def _same_call_with_effect(conn: Connection, call: PlannedProposal) -> Command | None:
+def _same_call_with_effect(conn: Connection, call: PlannedProposal, normal_key: str = "") -> Command | None:
     """Return a command of another request that made the same call, unless making it again would duplicate nothing."""
-    other = _requests.other_with_same_values(conn, call.proposal, call.proposer)
+    other = _requests.other_with_same_values(conn, call.proposal, call.proposer, normal_key)
     return None if other is None or _groups.has_no_effect(conn, call.intent, other) else other
 
 

@@ -22,7 +22,7 @@ from execution.policy.risk import RiskMinimum
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
 from execution.store._access import authority
-from execution.store._commands import acts, artifacts, registry, requests
+from execution.store._commands import acts, artifacts, normal_forms, registry, requests
 from execution.store._commands.units import apply_unit
 from execution.store._sql.locking import admission_locks
 from execution.store.connection import Connection
@@ -71,6 +71,8 @@ def locks_to_admit(incoming: PlannedProposal) -> tuple[str, ...]:
     if proposal.request is not None:
         # Two wordings of one request are different objects, and must still take turns.
         workflows.append(proposal.request.key)
+    # So must two spellings of one call, or neither would see the other.
+    workflows += incoming.normal_keys
     return admission_locks(workflows, incoming.plan.resources)
 
 
@@ -129,6 +131,8 @@ def _insert_new_saga(conn: Connection, incoming: PlannedProposal, now: int, ids:
         apply_unit(conn, admission_unit(saga, incoming, now, held))
     authority.put_grant(conn, build_grant(saga.root, incoming, policy, now))
     _record_request(conn, saga.root, incoming)
+    for normal_key in incoming.normal_keys:
+        normal_forms.add(conn, saga.root, normal_key)
     return AcceptedProposal(
         command_id=saga.root.command_id,
         idempotency_key=saga.root.idempotency_key,

@@ -3,12 +3,14 @@
     The ID   The values             Result
     known    the same               That command.
     known    different              Refused, unless that command had no effect. Then this is its correction.
+                                    If it did only a part of its job, a person can approve this as the rest.
     new      an earlier command's   A new command, which needs the right to repeat.
     none     an earlier command's   Handled like a second call of that command, even if it has an ID.
 
 A tool without a declared key has a hash of its arguments as its object ID. The request ID is mixed into that hash, so
 each request has its own key, markers and lock, and gets the same ones again after a restore has lost its command. The
-workflow ID that the call would have without a request ID is its *values key*, which relates those commands.
+workflow ID that the call would have without a request ID is its *values key*, which relates those commands. Its
+*normal key* also relates its other spellings, but never makes one a duplicate.
 
 A declared key or an article's version stays as it is, so there a new ID never makes a second command.
 """
@@ -21,22 +23,25 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.admission._continuations import has_left_work, undoes_more_of_job
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
 from execution.core._calls.attachments import REQUEST_ID
 from execution.core._calls.requests import NamedRequest, request_id_of
-from execution.core._plans.groups import Outcome, outcome_of
+from execution.core._plans.groups import Outcome, is_group, link_of, listed_calls, outcome_of
 from execution.core.command import Command
 from execution.core.events import length_prefixed
 from execution.core.identity import fingerprint, workflow_id
 from execution.core.states import Phase, State
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store._commands import registry, requests
+from execution.store._commands import normal_forms, registry, requests
 from execution.store._objects.same_values import recent_with_values
 from execution.store.connection import Connection
 
 _HASH_CHARS: Final = 24
 """The length of the hash that ends the object ID of such a call or plan."""
+_NAMED_MAX: Final = 10
+"""How many earlier commands of the same request a page names."""
 
 
 def is_keyed_by_values(catalog: Catalog, proposal: Proposal) -> bool:
@@ -102,7 +107,7 @@ def _as_repeat_of_request(conn: Connection, proposal: Proposal, proposer: Propos
 
 
 def newest_of_request(conn: Connection, proposal: Proposal, proposer: Proposer) -> requests.RequestRow | None:
-    """Return the latest command of the proposal's request. Every earlier one had no effect."""
+    """Return the latest command of the proposal's request."""
     request = proposal.request
     if request is None or request.tool is None:
         return None
@@ -115,10 +120,14 @@ def retried_command(conn: Connection, proposal: Proposal, proposer: Proposer) ->
     known = registry.find(conn, row.root_id) if row else None
     if known is None:
         return None
-    if _has_same_values(known, proposal) and known.object_version == proposal.version:
-        asks_again = proposal.repeat_of not in (None, known.repeat_of)
-        return None if asks_again and not may_have_effect(conn, known) else known
-    if may_have_effect(conn, known) and not _is_replaced_by(known, proposal):
+    if _is_same_proposal(known, proposal):
+        return None if _runs_again(conn, known, proposal) else known
+    # A pipeline that starts over sends the first part of a request again, after the rest has been proposed.
+    for earlier in _commands_of_request(conn, proposal, proposer):
+        is_retry = link_of(earlier) is None and _is_same_proposal(earlier, proposal) and may_have_effect(conn, earlier)
+        if is_retry and not _runs_again(conn, earlier, proposal):
+            return earlier
+    if is_final(conn, known) and not (_is_replaced_by(known, proposal) or undoes_more_of_job(conn, known, proposal)):
         raise _conflict_error(known)
     return None
 
@@ -127,27 +136,84 @@ def with_related_commands(conn: Connection, incoming: PlannedProposal) -> Planne
     """Add what the approver of a new command must be told about. Raises IntakeRefused."""
     proposal = incoming.proposal
     if proposal.request is None:
-        return incoming
-    other = other_with_same_values(conn, proposal, incoming.proposer)
+        return replace(incoming, same_values_as=_respelled_request(conn, incoming))
+    other = other_with_same_values(conn, proposal, incoming.proposer, incoming.plan.normal_key)
     if other is not None and not incoming.intent.is_harmless:
         for each in incoming.calls or (incoming,):
             check_may_repeat(each.proposer, other)
         incoming = replace(incoming, same_values_as=other.command_id)
     row = newest_of_request(conn, proposal, incoming.proposer)
-    if row is None:
-        return replace(incoming, request_number=1)
-    known = registry.find(conn, row.root_id)
-    is_correction = known is not None and not _has_same_values(known, proposal)
-    return replace(incoming, request_number=row.number + 1, corrects=row.root_id if is_correction else None)
+    known = registry.find(conn, row.root_id) if row else None
+    corrects = known.command_id if known is not None and _is_corrected_by(conn, known, proposal) else None
+    earlier = _commands_of_request(conn, proposal, incoming.proposer)
+    return replace(
+        incoming,
+        request_number=row.number + 1 if row else 1,
+        corrects=corrects,
+        same_request=_commands_to_name(conn, [root for root in earlier if root.command_id != corrects]),
+        follows=_followed_command(conn, earlier, incoming),
+    )
 
 
-def other_with_same_values(conn: Connection, proposal: Proposal, proposer: Proposer) -> Command | None:
-    """Return the command of another request that the proposal would most likely repeat."""
+def other_with_same_values(
+    conn: Connection, proposal: Proposal, proposer: Proposer, normal_key: str = ""
+) -> Command | None:
+    """Return the command of another request that the proposal would most likely repeat.
+
+    With `normal_key`, it may have another spelling.
+    """
     if not proposal.values_key:
         return None
-    candidates = recent_with_values(conn, proposer.tenant, proposal.values_key)
+    candidates = recent_with_values(conn, proposer.tenant, proposal.values_key, normal_key)
     others = [root for root in candidates if root.object_id != proposal.object_id]
+    if others and normal_key:
+        # A correction may differ only in spelling from the proposal that it replaces.
+        own = {root.command_id for root in _commands_of_request(conn, proposal, proposer)}
+        others = [root for root in others if root.command_id not in own or _is_call_with_effect(conn, root)]
     return _first_with_effect(conn, others) if others else None
+
+
+def _respelled_request(conn: Connection, incoming: PlannedProposal) -> str | None:
+    """For a call without an ID, find a command with one that it would duplicate if it were spelled alike."""
+    if not incoming.plan.normal_key or incoming.proposal.repeat_of is not None:
+        return None
+    for root in normal_forms.commands_with_key(conn, incoming.proposer.tenant, incoming.plan.normal_key):
+        if requests.row_of_command(conn, root.command_id) is not None and may_have_effect(conn, root):
+            return root.command_id
+    return None
+
+
+def _commands_of_request(conn: Connection, proposal: Proposal, proposer: Proposer) -> list[Command]:
+    """Return the agent's commands with the proposal's ID, whichever tool they used."""
+    if proposal.request is None:
+        return []
+    return requests.commands_of_agent(conn, proposal.request.key, proposer.principal)
+
+
+def _commands_to_name(conn: Connection, earlier: Sequence[Command]) -> tuple[str, ...]:
+    """A plan stands for its calls. Attempts without an effect never push out one that had an effect."""
+    roots = [root for root in earlier if link_of(root) is None]
+    if len(roots) > _NAMED_MAX:
+        roots.sort(key=lambda root: not may_have_effect(conn, root))
+    return tuple(root.command_id for root in roots[:_NAMED_MAX])
+
+
+def _followed_command(conn: Connection, earlier: Sequence[Command], incoming: PlannedProposal) -> str | None:
+    """Return a command of the request that may have used the same tool with an effect, by itself or in a plan."""
+    command_type = incoming.intent.definition.name
+    for root in earlier:
+        if _is_unfinished_plan_with(root, command_type):
+            return root.command_id
+        is_same_tool = root.command_type == command_type and not _is_replaced_by(root, incoming.proposal)
+        if is_same_tool and may_have_effect(conn, root):
+            return root.command_id
+    return None
+
+
+def _is_unfinished_plan_with(root: Command, command_type: str) -> bool:
+    if root.is_terminal or not is_group(root):
+        return False
+    return any(call["definition"] == command_type for call in listed_calls(root))
 
 
 def is_taken_by_request(conn: Connection, proposal: Proposal) -> bool:
@@ -181,6 +247,26 @@ def may_have_effect(conn: Connection, root: Command) -> bool:
     return outcome_of(registry.load_saga(conn, root.command_id)) is not Outcome.FAILED
 
 
+def is_final(conn: Connection, root: Command) -> bool:
+    """Whether the command has done its whole job or still can, so that its request must not get another."""
+    return may_have_effect(conn, root) and not has_left_work(conn, root)
+
+
+def _runs_again(conn: Connection, known: Command, proposal: Proposal) -> bool:
+    asks_again = proposal.repeat_of not in (None, known.repeat_of)
+    return asks_again and not is_final(conn, known)
+
+
+def _is_corrected_by(conn: Connection, known: Command, proposal: Proposal) -> bool:
+    if _has_same_values(known, proposal):
+        return False
+    return _is_replaced_by(known, proposal) or not may_have_effect(conn, known)
+
+
+def _is_call_with_effect(conn: Connection, root: Command) -> bool:
+    return not is_group(root) and may_have_effect(conn, root)
+
+
 def _first_with_effect(conn: Connection, roots: Sequence[Command]) -> Command:
     return next((root for root in roots if may_have_effect(conn, root)), roots[0])
 
@@ -193,6 +279,10 @@ def _has_same_values(known: Command, proposal: Proposal) -> bool:
     return _has_same_object(known, proposal) and known.request_fingerprint == fingerprint(proposal.arguments)
 
 
+def _is_same_proposal(known: Command, proposal: Proposal) -> bool:
+    return _has_same_values(known, proposal) and known.object_version == proposal.version
+
+
 def _is_replaced_by(known: Command, proposal: Proposal) -> bool:
     """A higher version cancels one that has not reached its pivot, so only one of the two can take effect."""
     is_next_version = _has_same_object(known, proposal) and proposal.version > known.object_version
@@ -201,9 +291,15 @@ def _is_replaced_by(known: Command, proposal: Proposal) -> bool:
 
 def _conflict_error(known: Command) -> IntakeRefused:
     if known.is_terminal:
-        advice = "That command has run, at least in part. Query its status, and do not propose this request again."
+        advice = (
+            "That command has run. Query its status, and do not propose this request again. "
+            "A further change is a separate job: ask the user for its ID."
+        )
     else:
-        advice = "That command is unfinished. Query its status. To correct it, first withdraw it by undoing it."
+        advice = (
+            "That command is unfinished. Query its status. If it has not begun, you can withdraw it by undoing it, "
+            "and then correct it. Otherwise wait until it has ended, and follow its status."
+        )
     detail = (
         f"Nothing was proposed: this `request_id` belongs to {known.command_id}, which has other values. {advice} "
         "Never invent another ID for a retry."

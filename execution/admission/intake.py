@@ -30,6 +30,7 @@ from execution.admission._schedules import check_approved_schedules, check_sched
 from execution.admission._spent_tokens import token_exhausted_error
 from execution.admission._stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
 from execution.admission._stored_files import HEAD_BYTES as HEAD_BYTES
+from execution.admission._unread_calls import UnreadCalls, has_unread_calls
 from execution.admission.new_saga import (
     PlannedProposal,
     accepted_authority,
@@ -42,7 +43,7 @@ from execution.core.command import Command, DueSaga
 from execution.core.identity import fingerprint
 from execution.policy.fence import restriction_scopes
 from execution.ports import Clock, IdGenerator
-from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
+from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, IntakeRefused, Proposal, Proposer
 from execution.settings import EngineSettings
 from execution.store._access import admission_limits, authority, usage
 from execution.store._batches.jobs import AdmissionWork, PrefetchingWork
@@ -83,6 +84,7 @@ class Intake:
         self._person_of = person_of
         self._planner = Planner(store, catalog, clock, offload)
         self._calls = CallIntake(store, catalog, clock, ids, settings, self._planner)
+        self._unread_calls = UnreadCalls(store)
 
     async def propose(self, proposal: Proposal, proposer: Proposer) -> AcceptedProposal:
         """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
@@ -102,6 +104,7 @@ class Intake:
                 except Stale:
                     continue
                 if accepted is None:
+                    await self._unread_calls.read_for(incoming)
                     continue
                 if self._wake is not None and not accepted.deduplicated:
                     # This only saves time. After a crash here, the outbox or a worker's sweep finds the command.
@@ -177,6 +180,7 @@ class Intake:
         load_history(conn, incoming.intent, proposer.tenant, incoming.proposal, lock=True)
         _requests.is_taken_by_request(conn, incoming.proposal)
         _requests.with_related_commands(conn, incoming)
+        has_unread_calls(conn, incoming)
         authority.find_decision(conn, proposer.decision_id)
         expiry_clock_ms(conn, 0)
         lock_owners(conn, proposer.tenant, sorted(set(incoming.plan.resources)))
@@ -192,13 +196,15 @@ class Intake:
     # -- inside the transaction -----------------------------------------------------------------------------------
 
     def _accept(self, conn: Connection, incoming: PlannedProposal) -> AcceptedProposal | None:
-        """Check and insert the proposal. Returns None if the object's history changed since it was planned."""
+        """Check and insert the proposal. Returns None if it must be planned again."""
         checked = self._run_admission_checks(conn, incoming, lock=True)
         if checked is None:
             return None
         if checked.existing is not None:
             # Nothing is counted for a duplicate, so a retry works even if the original spent the token's last use.
             return _accepted_as_duplicate(conn, checked.existing, incoming)
+        if has_unread_calls(conn, checked):
+            return None
         check_uses_for_calls(conn, checked, self._clock.now_ms())
         # A plan costs one use for each of its calls.
         for call in incoming.calls or (incoming,):
@@ -407,9 +413,10 @@ def _accepted_as_duplicate(conn: Connection, original: Command, incoming: Planne
     repeat_advice = ""
     request = incoming.proposal.request
     is_other_request = request is not None and not _requests.is_of_request(conn, original, request)
+    is_final = request is not None and not is_other_request and _requests.is_final(conn, original)
     if is_finished_plan or is_finished_call:
-        if request is not None and not is_other_request and _requests.may_have_effect(conn, original):
-            repeat_advice = "A request runs only once. A separate job needs its own `request_id`: never invent one."
+        if is_final:
+            repeat_advice = RUNS_ONCE_ADVICE
         else:
             repeat_advice = advice_for_duplicate(conn, incoming.intent, original, incoming.proposer)
     return AcceptedProposal(
@@ -419,5 +426,6 @@ def _accepted_as_duplicate(conn: Connection, original: Command, incoming: Planne
         original_at_ms=original.created_at_ms,
         repeat_advice=repeat_advice,
         is_other_request=is_other_request,
+        is_final=is_final and original.is_terminal,
         is_reordered=is_reordered(conn, original, incoming.proposal),
     )

@@ -11,7 +11,7 @@ from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID, document_digest, split_off_erasable_params
 from execution.core._calls.objects import OBJECTS
-from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
+from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._decisions.schedules import PARAMETER, LongSchedule
 from execution.core._person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core._plans.groups import LINK, GroupLink
@@ -46,7 +46,8 @@ class PlannedProposal:
         decision, usage: the decision and the tenant quotas that it counts against.
         freeze_window: the window that it would have to wait for.
         request_number: its place among the commands of its request. `corrects` is the one before, if that differs.
-        same_values_as: a command of another request that has the same values.
+        same_values_as: a command of another request that has the same values, in any spelling.
+        same_request, follows: see `SAME_REQUEST` and `FOLLOWS`.
 
     A plan has its planned `calls`. A call of a plan has a `link`, and its `command_id` is chosen in advance. It
     `repeats` an earlier command only if that one's effect may stand. An added step has a `step_link` instead.
@@ -74,6 +75,16 @@ class PlannedProposal:
     corrects: str | None = None
     same_values_as: str | None = None
     step_link: StepLink | None = None
+    same_request: tuple[str, ...] = ()
+    follows: str | None = None
+
+    @property
+    def normal_keys(self) -> list[str]:
+        """The `Plan.normal_key` of the call, or of each call of a plan whose values are all known."""
+        if not self.calls:
+            return [self.plan.normal_key] if self.plan.normal_key else []
+        pairs = zip(self.proposal.calls, self.calls, strict=True)
+        return sorted({planned.plan.normal_key for call, planned in pairs if not call.uses} - {""})
 
     @property
     def content_bytes(self) -> int:
@@ -179,14 +190,17 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
 
 def _request_params(incoming: PlannedProposal) -> dict[str, Any]:
     request = incoming.proposal.request
-    if request is None:
+    if request is None and incoming.same_values_as is None:
         return {}
     values_keys = {call.proposal.values_key for call in incoming.calls or (incoming,)}
     params = {
-        REQUEST_ID: request.request_id,
+        REQUEST_ID: request.request_id if request else None,
         CORRECTS: incoming.corrects,
         SAME_VALUES_AS: incoming.same_values_as,
         VALUES_KEYS: sorted(values_keys - {""}),
+        NORMAL_KEYS: incoming.normal_keys,
+        SAME_REQUEST: list(incoming.same_request),
+        FOLLOWS: incoming.follows,
     }
     return {name: value for name, value in params.items() if value}
 

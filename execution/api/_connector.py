@@ -226,6 +226,9 @@ class Write(ConditionalWrite):
         dry_run: Like `preview`, but its result goes to an agent that asks for a preview and may read the system. So it
             must show only what the connector's reads would. It runs as a read, and its `Call` has no keys. The dry runs
             of a plan share `call.planned`.
+        normal_form: Takes the arguments and the settings, and returns a JSON value that all spellings of one call
+            share. It must not do I/O. Such calls stay separate commands, but a new request ID no more gets one of
+            them past an approval rule than it does an identical call.
     """
 
     name: str
@@ -241,6 +244,7 @@ class Write(ConditionalWrite):
     facts: type[BaseModel] | None = None
     still_shows: _Function | None = None
     dry_run: _Function | None = None
+    normal_form: Callable[[Any, Any], Any] | None = None
 
 
 @dataclass(frozen=True)

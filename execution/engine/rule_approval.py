@@ -25,7 +25,7 @@ from execution.core._calls.attachments import SEALED, document_digest, full_subj
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import WriteOrder
 from execution.core._calls.refusals import unchecked_placeholder
-from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, VALUES_KEYS
+from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
 from execution.core._person import person_of
@@ -181,6 +181,7 @@ def _matching_rules(
         or _retry_needs_person(conn, leased.saga.root, began_ms())
         or _other_object_needs_person(conn, leased.saga, request)
         or _correction_needs_person(conn, leased.saga.root)
+        or _continuation_needs_person(leased.saga.root)
         or _same_values_need_person(conn, leased.saga.root, began_ms())
     )
     if reason_for_person:
@@ -378,6 +379,14 @@ def _correction_needs_person(conn: Connection, root: Command) -> str | None:
     return None
 
 
+def _continuation_needs_person(root: Command) -> str | None:
+    """Only a person can tell the rest of a job from a reworded retry of its first part."""
+    followed_id = parse_params(root.params).get(FOLLOWS)
+    if followed_id is None:
+        return None
+    return f"Approval rules do not apply because {followed_id} has the same request ID and may have an effect too."
+
+
 def _same_values_need_person(conn: Connection, root: Command, now_ms: int) -> str | None:
     """Give the same values under a new request ID the limits of a repeat. A model may have invented that ID."""
     params = parse_params(root.params)
@@ -386,7 +395,8 @@ def _same_values_need_person(conn: Connection, root: Command, now_ms: int) -> st
     if same_values.unknown_with_same_values(conn, root, now_ms):
         return "Approval rules do not apply while a call with the same values has an unknown outcome."
     (values_key,) = params[VALUES_KEYS]
-    for other in same_values.recent_with_values(conn, root.tenant, values_key):
+    (normal_key,) = params.get(NORMAL_KEYS, [""])
+    for other in same_values.recent_with_values(conn, root.tenant, values_key, normal_key):
         if other.is_terminal:
             saga = registry.load_saga(conn, other.command_id)
             if other.state is State.SUCCESS and not has_tool_error(saga):

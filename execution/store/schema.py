@@ -533,6 +533,16 @@ REQUESTS: Final = Table(
 )
 """The commands that have a request ID. The rows hold only hashes, and outlast erasure and archiving."""
 
+NORMAL_FORMS: Final = Table(
+    "normal_forms",
+    METADATA,
+    *map(_text, ("root_id", "normal_key")),
+    _int("created_at_ms"),
+    PrimaryKeyConstraint("root_id", "normal_key"),
+    Index("ix_normal_forms_key", "normal_key", "created_at_ms", "root_id"),
+)
+"""Relates the spellings of one call. Like those of `requests`, its rows outlast erasure and archiving."""
+
 STORE_META: Final = Table(
     "store_meta",
     METADATA,

@@ -19,7 +19,10 @@ from execution.views.outages import describe_outage, describe_wait, systems_of_p
 
 CHECK_AWAITED_MS: Final = 3_000
 """A refused call makes the worker check the system. The agent waits this long for the cause that the check finds."""
-_PROPOSE_AGAIN: Final = "The call needs no correction. If the user still wants it, propose it again."
+_PROPOSE_AGAIN: Final = (
+    "The call needs no correction. If the user still wants it, propose it again "
+    "with `repeat_of` set to this command_id."
+)
 
 
 def with_condition(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, now_ms: int) -> CommandView:

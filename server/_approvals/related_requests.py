@@ -1,4 +1,4 @@
-"""What an approver is told about a command that this one corrects, or that has its values under another request ID."""
+"""What an approver is told about the earlier commands of the same request, and those with the same values."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import json
 from typing import Final
 
 from execution.core._calls.attachments import full_params
-from execution.core._calls.requests import CORRECTS, SAME_VALUES_AS, request_id_of
+from execution.core._calls.batches import has_skipped_some, has_stopped_early
+from execution.core._calls.requests import CORRECTS, SAME_REQUEST, SAME_VALUES_AS, request_id_of
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of
 from execution.core.command import SagaState, parse_params
@@ -32,19 +33,39 @@ def same_values_caution(conn: Connection, saga: SagaState) -> str:
         return ""
     other = registry.load_saga(conn, other_id)
     return (
-        f"{_name_of(conn, other, saga)} has the same values and {_outcome_in_words(conn, other)} ({other_id}). "
+        f"{_name_of(conn, other, saga)} {_likeness(other, saga)} and {_outcome_in_words(conn, other)} ({other_id}). "
         "Approve this one only if it is a separate job, and not a retry."
     )
 
 
 def request_notes(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
-    """Say what the proposal corrects, and whether it must wait for the outcome of the same call."""
+    """Name the request's earlier commands, and say whether this must wait for the outcome of the same call."""
     notes = []
+    for earlier_id in parse_params(saga.root.params).get(SAME_REQUEST, ()):
+        notes.append(_same_request_note(conn, registry.load_saga(conn, earlier_id)))
     if corrected_id := parse_params(saga.root.params).get(CORRECTS):
         notes.append(_correction_note(registry.load_saga(conn, corrected_id)))
     if unknown_id := unknown_with_same_values(conn, saga.root, now_ms):
         notes.append(f"{unknown_id} made the same call. This cannot be approved until its outcome is known.")
     return notes
+
+
+def _same_request_note(conn: Connection, earlier: SagaState) -> str:
+    root = earlier.root
+    kind = "plan" if is_group(root) else "proposal"
+    name = f"“{command_title(earlier)}” ({root.command_id})"
+    note = f"An earlier {kind} with the same request ID {_outcome_in_words(conn, earlier)}: {name}."
+    if outcome_of(earlier) is Outcome.FAILED:
+        return note
+    return f"{note} Check that this does not do the same work again."
+
+
+def _likeness(other: SagaState, own: SagaState) -> str:
+    if other.root.request_fingerprint == own.root.request_fingerprint:
+        return "has the same values"
+    if is_group(other.root):
+        return "is a plan with the same call,"
+    return "makes the same call, apart from its spelling or options,"
 
 
 def _name_of(conn: Connection, other: SagaState, own: SagaState) -> str:
@@ -62,7 +83,14 @@ def _outcome_in_words(conn: Connection, saga: SagaState) -> str:
     outcome = outcome_of(saga)
     if outcome is Outcome.FAILED and saga.root.ending == "rejected":
         return "was rejected"
+    if outcome is Outcome.DONE and _is_partial(saga):
+        return "has run in part"
     return _OUTCOMES[outcome]
+
+
+def _is_partial(saga: SagaState) -> bool:
+    root = saga.root
+    return root.ending != "completed" or has_stopped_early(root) or has_skipped_some(root)
 
 
 def _correction_note(corrected: SagaState) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from execution.core._calls.batches import SKIPPED_SOME
-from execution.proposal import AcceptedProposal, CommandView
+from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
 from server.agent_api._repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus
 
@@ -35,11 +35,10 @@ def as_duplicate(
         opening = "This was already proposed, so nothing new was started."
     else:
         opening = f"Nothing was done now: the same request was already made at {answer.original_at}."
-    changes: dict[str, Any] = {"say_to_user": f"{opening} {answer.say_to_user}"}
-    # A repeat of a change that ran in part would make that part twice.
-    is_partial = view.progress or view.error_code == SKIPPED_SOME or view.answers.executed == "partly"
-    if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):
-        changes["to_repeat"] = accepted.repeat_advice
+    changes: dict[str, Any] = {
+        "say_to_user": f"{opening} {answer.say_to_user}",
+        "to_repeat": _how_to_repeat(answer, view, accepted),
+    }
     is_old = view.done and now_ms - (view.answers.checked_at_ms or 0) > RETRY_MS
     if view.answers.diverged:
         caveat = "The system has since been found to differ, and an operator must review that."
@@ -68,6 +67,16 @@ def as_duplicate(
         note = f"{answer.untrusted['note']} It is from the earlier call and may be out of date."
         changes["untrusted"] = {**answer.untrusted, "note": note}
     return answer.model_copy(update=changes)
+
+
+def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedProposal) -> str | None:
+    # A repeat of a change that ran in part would make that part twice.
+    is_partial = view.progress or view.error_code == SKIPPED_SOME or view.answers.executed == "partly"
+    if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):
+        return accepted.repeat_advice
+    if accepted.is_final and answer.to_repeat:  # the next version of an article would be refused under this ID
+        return RUNS_ONCE_ADVICE
+    return answer.to_repeat
 
 
 def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[str, Any]:

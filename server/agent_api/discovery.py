@@ -177,7 +177,7 @@ class CommandDiscovery:
         raise await self.gateway.refuse(missing, capability, QUERY.name, "command")
 
     async def of_request(self, request_id: str, capability: Capability) -> list[CommandView]:
-        """Return the caller's own commands with this request ID, one for each tool. Raises GatewayRefused if none."""
+        """Return the caller's own commands with this request ID, newest first. Raises GatewayRefused if none."""
         roots = await self.gateway.records.of_request(capability.claims, request_id)
         views = await self.load_status_views([root for root in roots if may_see_command(capability, root)])
         if views:

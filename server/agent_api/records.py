@@ -15,9 +15,11 @@ from execution.admin.operations import Operations
 from execution.admission.history import load_object_history
 from execution.admission.precedence import next_version
 from execution.core._calls.attachments import full_params, is_erased
-from execution.core._calls.requests import request_key
+from execution.core._calls.requests import FOLLOWS, request_key
+from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON, person_in_name
-from execution.core.command import Command
+from execution.core.command import Command, parse_params
+from execution.core.states import State
 from execution.policy.approvers import Approvers
 from execution.ports import Clock
 from execution.store._access import authority, refresh_tokens, refusals, token_replays
@@ -185,9 +187,20 @@ class StoreRecords:
         return None if is_erased(saga) else dict(full_params(saga)["arguments"])
 
     async def of_request(self, claims: Claims, request_id: str) -> Sequence[Command]:
-        """Return the agent's latest command of each tool that it called with this request ID, newest first."""
+        """Return the agent's latest command of each tool that it called with this request ID, newest first.
+
+        An earlier one that did a part of the job is included.
+        """
         key = request_key(claims.tenant, request_id)
-        return await self._store.read(lambda conn: requests.current_commands(conn, key, claims.sub))
+
+        def find(conn: Connection) -> list[Command]:
+            current = requests.current_commands(conn, key, claims.sub)
+            if not any(FOLLOWS in parse_params(root.params) for root in current):
+                return current
+            roots = [root for root in requests.commands_of_agent(conn, key, claims.sub) if link_of(root) is None]
+            return [root for root in roots if root in current or root.state is State.SUCCESS]
+
+        return await self._store.read(find)
 
     async def versions(
         self, tenant: str, workflow: str, *, newest_only: bool = False, including: str | None = None

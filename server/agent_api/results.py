@@ -136,6 +136,27 @@ class Edit(ResultModel):
     arguments: dict[str, Any] | None = None
 
 
+class CommandLine(ResultModel):
+    """One command in a list."""
+
+    command_id: str
+    kind: str | None = Field(default=None, description="set if the object is not an article")
+    article: str = Field(description="the object's ID")
+    version: int
+    site: str
+    state: str
+    done: bool
+    live: bool
+    verified_at: str | None = None
+    created_at: str
+    title: str | None = None
+    request_id: SkipJsonSchema[str | None] = None
+    plan: str | None = None
+    undone_by: str | None = None
+    waiting_for: str | None = None
+    console_url: str | None = None
+
+
 class CommandStatus(ResultWithMedia):
     """The status of a command. `done`: no work remains. Tell the user `say_to_user`, then follow `next_action`."""
 
@@ -181,6 +202,8 @@ class CommandStatus(ResultWithMedia):
     # These repeat the caller's own arguments, so a model needs no description of them.
     request_id: SkipJsonSchema[str | None] = None
     reason: SkipJsonSchema[str | None] = None
+    # Only a query by request ID has this, and its `note` explains it.
+    commands: SkipJsonSchema[list[CommandLine] | None] = None
     approval: Approval
     waiting_for: WaitingFor | None = None
     answers: Answers
@@ -194,27 +217,6 @@ class CommandStatus(ResultWithMedia):
     trace_id: str | None = Field(default=None, description="the proposal's trace")
     cursor: str | None = Field(default=None, description="pass it to get the next page of steps")
     truncated: str | None = None
-
-
-class CommandLine(ResultModel):
-    """One command in a list."""
-
-    command_id: str
-    kind: str | None = Field(default=None, description="set if the object is not an article")
-    article: str = Field(description="the object's ID")
-    version: int
-    site: str
-    state: str
-    done: bool
-    live: bool
-    verified_at: str | None = None
-    created_at: str
-    title: str | None = None
-    request_id: SkipJsonSchema[str | None] = None
-    plan: str | None = None
-    undone_by: str | None = None
-    waiting_for: str | None = None
-    console_url: str | None = None
 
 
 class ToolLimits(ResultModel):

@@ -98,6 +98,9 @@ __all__ = [
 
 ACCEPTING_MAX: Final = 64
 """Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
+_SEVERAL_COMMANDS: Final = (
+    "This is the status of the newest command with this `request_id`. `commands` has the others too."
+)
 _QUOTED_REASON_CHARS_MAX: Final = 200
 """A longer reason for a final rejection would bury the outcome, and appears only in `approval.rejection`."""
 _QUICK_WAIT_S: Final = 0.5
@@ -500,6 +503,7 @@ class GatewayTools:
         """Return the status of the command that the query names, or the candidates if an object's ID is ambiguous."""
         mark = self._signals.mark()
         object_id = arguments.article_id or arguments.object_id
+        others: list[CommandView] = []
         if object_id:
             newest_commands = await self._discovery.newest_of_objects(arguments, capability)
             view, *others = await self._discovery.load_status_views(newest_commands)
@@ -508,9 +512,6 @@ class GatewayTools:
                 return CommandList(commands=lines, truncated="several objects have this ID; add site or use command_id")
         elif arguments.request_id:
             view, *others = await self._discovery.of_request(arguments.request_id, capability)
-            if others:
-                lines = [self._discovery.summarize_command(candidate, capability) for candidate in (view, *others)]
-                return CommandList(commands=lines, truncated="several tools were called with this ID; use command_id")
         else:
             view = await self.gateway.visible_command(arguments, capability)
         agent = capability.claims.sub
@@ -525,6 +526,10 @@ class GatewayTools:
             status, view, call, is_own=view.principal == agent, detailed=detailed, waits=waits
         )
         self._links.add(agent, status.console_url)
+        if others:
+            lines = [self._discovery.summarize_command(each, capability) for each in (view, *others)]
+            note = f"{_SEVERAL_COMMANDS} {status.note or ''}".strip()
+            status = status.model_copy(update={"commands": lines, "note": note})
         if object_id or arguments.for_edit:
             revision_fields = await self._discovery.fields_for_revising(view, arguments, capability)
             status = status.model_copy(update=revision_fields)

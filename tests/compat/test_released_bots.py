@@ -50,6 +50,10 @@ async def test_a_released_bot_signs_in_and_gets_its_undelivered_event(release, l
                 async with http_agent(url, token) as agent:
                     for ticket, status in ((1, done), (2, waiting)):
                         assert (await propose(agent, ticket))["command_id"] == status["command_id"]
+            async with http_agent(url, sign_in(bot)) as agent:
+                respelled = await propose(agent, " 2 ")
+            shown = new.remit("approve", respelled["command_id"], "--show").document
+            assert shown["subject"]["same_values_as"] == waiting["command_id"]
             assert new.approve(waiting["command_id"]).code == 0
             later = await receiver.hears(waiting, "succeeded")
 

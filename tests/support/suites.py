@@ -47,6 +47,7 @@ SLOW = (
     "tests/integration/test_new_previews.py",
     "tests/integration/test_processes.py",
     "tests/integration/test_request_ids.py",
+    "tests/integration/test_respelled_requests.py",
     "tests/matrix/",
     "tests/pipelines/",
     "tests/reads/",

@@ -20,6 +20,12 @@ CORRECTS: Final = "corrects"
 """In the same places: the request's previous command, which had other values and no effect."""
 VALUES_KEYS: Final = "values_keys"
 """In a root's parameters: the `Proposal.values_key` of the call, or of each call of a plan."""
+NORMAL_KEYS: Final = "normal_keys"
+"""In a root's parameters: likewise, each `Plan.normal_key`."""
+SAME_REQUEST: Final = "same_request"
+"""In a root's parameters: the agent's other earlier commands and plans with this request ID, newest first."""
+FOLLOWS: Final = "follows"
+"""In a root's parameters: an earlier command of the request that may have had an effect with the same tool."""
 REQUEST_FIELDS: Final = (REQUEST_ID, SAME_VALUES_AS, CORRECTS)
 """The parameters that an approval's subject repeats."""
 

@@ -12,7 +12,7 @@ from execution.core._calls.requests import request_key as key_of
 from execution.core.command import Command
 from execution.core.states import TERMINAL, State
 from execution.store import schema
-from execution.store._commands import artifacts
+from execution.store._commands import artifacts, normal_forms
 from execution.store._commands.registry import C
 from execution.store._sql import deferred
 from execution.store._sql.rows import COMMAND
@@ -57,6 +57,12 @@ _COMMANDS: Final = (
     .join_from(schema.REQUESTS, schema.COMMANDS, C.command_id == _R.root_id)
     .order_by(_R.created_at_ms.desc(), _R.root_id.desc())
 )
+_OF_AGENT: Final = CompiledQuery(
+    _COMMANDS.where(_R.request_key == bindparam("key_"), _R.principal == bindparam("agent_")).limit(
+        literal_column(str(_NAMED_MAX))
+    ),
+    *("key_", "agent_"),
+)
 _WITH_VALUES: Final = _COMMANDS.where(_R.values_key == bindparam("values_"))
 _RECENT: Final = CompiledQuery(_WITH_VALUES.limit(literal_column(str(RECENT_MAX))), "values_")
 _FAILURES: Final = [text_constant(State.FAILED), text_constant(State.COMPENSATED)]
@@ -93,6 +99,11 @@ def current_commands(conn: Connection, request_key: str, principal: str | None =
     return [COMMAND.load(row) for row in conn.execute(wanted.limit(_NAMED_MAX))]
 
 
+def commands_of_agent(conn: Connection, request_key: str, principal: str) -> list[Command]:
+    """Return one agent's commands with this request ID, including the calls of plans, newest first."""
+    return [COMMAND.load(row) for row in _OF_AGENT.rows(conn, request_key, principal)]
+
+
 def all_commands(conn: Connection, request_key: str) -> list[Command]:
     """Return the commands with this request ID, including the calls of plans, newest first."""
     wanted = _COMMANDS.where(_R.request_key == request_key)
@@ -114,10 +125,14 @@ def commands_with_values(conn: Connection, values_key: str) -> list[Command]:
     return roots + [root for root in not_failed if root not in roots]
 
 
-def roots_with_open_attempts(conn: Connection, values_keys: Collection[str]) -> list[str]:
+def roots_with_open_attempts(
+    conn: Connection, values_keys: Collection[str], normal_keys: Collection[str] = ()
+) -> list[str]:
     """Return the unfinished commands with any of these values that have sent a write without a proven outcome."""
     sending = select(schema.ATTEMPTS.c.root_id).where(text("settlement = 'OPEN'"))  # the condition of the index
     own_values = select(_R.values_key).where(_R.root_id == C.command_id).scalar_subquery()
     has_values = or_(C.workflow_id.in_(values_keys), own_values.in_(values_keys))
+    if normal_keys:
+        has_values = or_(has_values, normal_forms.has_any_key(normal_keys))
     wanted = select(C.command_id).where(C.command_id.in_(sending), C.state.not_in(sorted(TERMINAL)), has_values)
     return sorted(conn.scalars(wanted))

@@ -103,6 +103,7 @@ class WriteTool:
             name=name,
             definition=replace(compiled.definition, name=f"{self._system}.{self.write.name}".upper(), intent=name),
             plan=lambda *given: self._plan(compiled, *given),
+            normal_key=self._stored_normal_key,
             revised_by="",
             tool=replace(offered, proposal=propose, input_schema=self._model.schema_at("")),
             ports=None,
@@ -141,6 +142,7 @@ class WriteTool:
             args = self._model.parse(arguments)
             title = self._title(args, proposal.site)
             sets_state = self._sets_state(args)
+            normal_key = self._normal_key(args, proposal.site)
         label = f"{self.write.name}-{proposal.object_id[-24:-18]}"
         own = {
             "tool": self.write.name,
@@ -149,7 +151,24 @@ class WriteTool:
             "title": title,
             SETS_STATE: sets_state,
         }
-        return replace(planned, params={**planned.params, **own})
+        return replace(planned, params={**planned.params, **own}, normal_key=normal_key)
+
+    def _normal_key(self, args: Any, place: str) -> str:
+        if self.write.normal_form is None:
+            return ""
+        with catch_user_errors(f"the normal form of {self._system}.{self.write.name}"):
+            form = canonical(
+                [self._system, self.write.name, place, self.write.normal_form(args, self._places[place].settings)]
+            )
+        return hashlib.sha256(form.encode()).hexdigest()[:40]
+
+    def _stored_normal_key(self, place: str, frozen: Mapping[str, Any]) -> str:
+        if place not in self._places:
+            return ""
+        try:
+            return self._normal_key(self._model.parse(frozen["arguments"]), place)
+        except (Unprepared, ValueError, UserCodeError):  # the tool would refuse these arguments today
+            return ""
 
     def _title(self, args: Any, place: str) -> str:
         with catch_user_errors(f"the title of {self._system}.{self.write.name}"):

@@ -1,0 +1,83 @@
+"""Reduces a write to a form that its other spellings share. It is only compared, and never run.
+
+Both of these become `update customer set credit = credit + 5 where id = 1`:
+
+    UPDATE customer SET credit=credit+5 WHERE id=1;  -- again
+    update "customer" AS c set credit = (c.credit + 5) where (c.id = 1) returning id
+
+Two statements with one form wait for a person, so a doubtful case counts as the same. That is why the case of a
+table's name is ignored on MySQL, where it depends on the server.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from adapters._database.preview.sequence import Requested
+from adapters._database.rows.dialect import Dialect
+from adapters._database.statement.clauses import Statement
+from adapters._database.statement.text import Fragment, Token, fold
+from remit import Rejected
+
+_BINARY_PREFIX: Final = re.compile(r"0?([xb])", re.IGNORECASE)
+_SYMBOL_PIECE: Final = re.compile(r"[\w.]+|\S")
+_SYNONYMS: Final = {"!=": "<>"}
+
+
+def normal_form(statements: Sequence[Requested], kind: str) -> list[list[str]]:
+    """Return the form of a call. Its row counts and options are left out, because they only check or pace it."""
+    return [_form_of_statement(each.sql, kind) for each in statements]
+
+
+def _form_of_statement(sql: str, kind: str) -> list[str]:
+    try:
+        statement = Dialect.of(kind)().parse(sql)
+    except Rejected:
+        # The preview refuses it too, as it does a comment that MySQL would execute.
+        return ["refused", sql]
+    needless = {*_outer_parentheses(statement), *_names_of_target(statement)}
+    form = []
+    for token in statement.text.tokens:
+        if token not in needless:
+            form += _pieces(token, statement.text.source[token.start : token.end])
+    return form
+
+
+def _pieces(token: Token, raw: str) -> list[str]:
+    """The tokenizer joins some neighbours, as in `ORDER BY`, but only if no comment is between them."""
+    if token.kind == "string":
+        if binary := _BINARY_PREFIX.match(raw):
+            return [fold(f"{binary[1]}'{token.text}")]
+        return [f"'{token.text}"]
+    if token.kind == "name":
+        return [f'"{token.text}']
+    if token.kind == "word":
+        return [f'"{word}' for word in fold(raw).split() if word != "as"]
+    return _SYMBOL_PIECE.findall(_SYNONYMS.get(raw, fold(raw)))
+
+
+def _outer_parentheses(statement: Statement) -> Iterator[Token]:
+    """Yield those around the whole condition, or around a whole assigned value."""
+    for clause in (statement.where, *(each.value for each in statement.assignments)):
+        inner: Fragment | None = clause.inside()
+        while inner is not None:
+            yield clause.tokens[0]
+            yield clause.tokens[-1]
+            clause = inner
+            inner = clause.inside()
+
+
+def _names_of_target(statement: Statement) -> Iterator[Token]:
+    """Yield the changed table's alias, and that alias or the table's name where it qualifies a column."""
+    text = statement.text
+    qualifier = statement.alias or statement.table
+    for index, token in enumerate(text.tokens):
+        if index == 0 or not token.is_name or token.text != qualifier or text.at(index - 1) == ".":
+            continue
+        if text.at(index + 1) == ".":
+            yield token
+            yield text.tokens[index + 1]
+        elif statement.alias and text.tokens[index - 1].text in (statement.table, "as"):
+            yield token
