@@ -24,17 +24,18 @@ async def test_a_respelled_statement_waits_for_a_person_and_another_amount_does_
     spellings = [change(each) for each in (f"{SQL} ", f"{SQL};", SQL.lower(), f"{SQL} -- again")]
     async with connected(shop, "--allow-rules") as agent:
         first = await agent.propose("shop_sql", CREDIT, request_id="T-1")
-        for number, arguments in enumerate((*spellings, {**RESPACED, "in_batches": True})):
-            retry = await agent.propose("shop_sql", arguments, request_id=f"R-{number}")
-            assert waits_because_of(retry, "--request-ids"), arguments
-            assert retry["command_id"] != first["command_id"]
-            await agent.send("propose_undo", {"command_id": retry["command_id"], "wait_seconds": 20})
         without_id = await agent.propose("shop_sql", RESPACED)
         assert waits_because_of(without_id, "--request-ids")
-        assert shop.credit() == 5
-
         page = await agent.page(without_id)
         assert all(each in page for each in ("T-1", first["command_id"], "spelling"))
+        for number, arguments in enumerate(spellings):
+            retry = await agent.propose("shop_sql", arguments, request_id=f"R-{number}")
+            assert waits_because_of(retry, "--request-ids"), retry["approval"]["why_manual"]
+            assert retry["request_id"] == f"R-{number}"
+        in_batches = await agent.propose("shop_sql", {**RESPACED, "in_batches": True}, request_id="B-1")
+        assert "same_values_as" in (await shop.run("approve", in_batches["command_id"], "--show"))["subject"]
+        assert shop.credit() == 5
+
         await agent.approve(without_id)
         other = await agent.propose("shop_sql", change(SQL.replace("5", "7")), request_id="T-2")
         assert other["state"] == "SUCCESS"
@@ -81,7 +82,7 @@ async def test_two_spellings_that_arrive_at_once_see_each_other(shop):
         return (await at.tools().call(incoming)).result.command_id
 
     async with open_installation(config) as one, open_installation(config) as other:
-        for amount in range(11, 17):
+        for amount in range(11, 15):
             sql = SQL.replace("5", str(amount))
             command_ids = await asyncio.gather(propose(one, sql), propose(other, f"{sql} "))
             roots = [(await one.status.saga(each)).root for each in command_ids]

@@ -18,10 +18,11 @@ from typing import Final
 from adapters._database.preview.sequence import Requested
 from adapters._database.rows.dialect import Dialect
 from adapters._database.statement.clauses import Statement
-from adapters._database.statement.text import Fragment, Token, fold
+from adapters._database.statement.text import Fragment, Token, fold, tokenize
 from remit import Rejected
 
 _BINARY_PREFIX: Final = re.compile(r"0?([xb])", re.IGNORECASE)
+_FIRST_WORD: Final = re.compile(r"[^\W\d][\w$]*")
 _SYMBOL_PIECE: Final = re.compile(r"[\w.]+|\S")
 _SYNONYMS: Final = {"!=": "<>"}
 
@@ -41,20 +42,25 @@ def _form_of_statement(sql: str, kind: str) -> list[str]:
     form = []
     for token in statement.text.tokens:
         if token not in needless:
-            form += _pieces(token, statement.text.source[token.start : token.end])
+            form += _pieces(token, statement.text)
     return form
 
 
-def _pieces(token: Token, raw: str) -> list[str]:
-    """The tokenizer joins some neighbours, as in `ORDER BY`, but only if no comment is between them."""
+def _pieces(token: Token, text: Fragment) -> list[str]:
+    """Return a string after a single quote, a name or keyword after a double quote, and each symbol by itself."""
+    raw = text.source[token.start : token.end]
     if token.kind == "string":
         if binary := _BINARY_PREFIX.match(raw):
             return [fold(f"{binary[1]}'{token.text}")]
         return [f"'{token.text}"]
     if token.kind == "name":
         return [f'"{token.text}']
-    if token.kind == "word":
-        return [f'"{word}' for word in fold(raw).split() if word != "as"]
+    if word := _FIRST_WORD.match(raw):
+        pieces = [] if fold(word[0]) == "as" else [f'"{fold(word[0])}']
+        if word.end() < len(raw):  # `ORDER BY` is one token, with whatever stands between its words
+            rest = tokenize(raw[word.end() :], text.kind)
+            pieces += [piece for each in rest.tokens for piece in _pieces(each, rest)]
+        return pieces
     return _SYMBOL_PIECE.findall(_SYNONYMS.get(raw, fold(raw)))
 
 

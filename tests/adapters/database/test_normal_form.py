@@ -26,6 +26,7 @@ SAME = [
     ),
     (SUBQUERY, "delete from note where id in(select id from old where n!=- 1.5E3 order/* */by id)"),
     (SUBQUERY, SUBQUERY.replace("ORDER BY", "order\n  by")),
+    (SUBQUERY, SUBQUERY.replace("ORDER BY", "ORDER -- again\nBY")),
     ("INSERT INTO t (a, b) VALUES (x'FF', NULL), (-1, TRUE)", "insert into t(a,b)values(X'ff',null),(- 1,true);"),
 ]
 DIFFERENT = [
