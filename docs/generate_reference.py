@@ -22,6 +22,7 @@ from execution.views import articles, causes
 from execution.views._plans import group_status
 from server._access import operation_errors
 from server.agent_api import errors
+from server.cli._help.parameters import Row, rows_by_section, visible
 from server.cli.help_text import parser_with_examples, walk_commands
 from server.cli.index import current_name
 from server.cli.main import app
@@ -194,26 +195,33 @@ def intent_keys() -> Iterator[str]:
         yield table(("Key", "Default", "Meaning"), intent_table_keys(model))
 
 
-def argument_names(argument: Any) -> list[str]:
-    flags = (*argument.opts, *argument.secondary_opts)
-    return [flag if flag[0] == "-" else argument.metavar or flag.upper() for flag in flags]
+def argument_cells(row: Row) -> tuple[str, str]:
+    *spellings, last = row.names
+    return ", ".join(f"`{name}`" for name in (*spellings, f"{last} {row.value}".rstrip())), row.meaning
 
 
-def numeric_default(argument: Any) -> str:
-    """The help shows such a default beside its text, and not in it."""
-    is_shown = type(argument.default) in (int, float) and "default" not in (argument.help or "").lower()
-    return f" Default: {argument.default:g}." if is_shown else ""
+def argument_sections(command: Any) -> dict[str, list[tuple[str, str]]]:
+    """Return the rows of the help by their heading, without those that the top of the page explains."""
+    own = [one for one in visible(command.params) if one.opts[0] not in COMMON_OPTIONS and one.opts != SIGNER_OPTION]
+    grouped = rows_by_section(own, getattr(command, "sections", {}))
+    return {heading: [argument_cells(row) for row in rows] for heading, rows in grouped.items()}
 
 
 def argument_rows(command: Any) -> list[tuple[str, str]]:
-    return [
-        (
-            ", ".join(f"`{flag}`" for flag in argument_names(one)),
-            (getattr(one, "help", None) or "") + numeric_default(one),
-        )
-        for one in command.params
-        if one.opts[0] not in COMMON_OPTIONS and one.opts != SIGNER_OPTION and not getattr(one, "hidden", False)
-    ]
+    return [row for rows in argument_sections(command).values() for row in rows]
+
+
+def argument_tables(command: Any, shared: list[tuple[str, str]]) -> Iterator[str]:
+    """A command whose help has sections gets a complete table for each."""
+    if getattr(command, "sections", None):
+        for heading, rows in argument_sections(command).items():
+            yield table((heading, "Meaning"), rows)
+        return
+    rows = argument_rows(command)
+    if shared_names := [row[0] for row in rows if row in shared]:
+        yield f"[Shared arguments](#shared-arguments): {', '.join(shared_names)}."
+    if own_rows := [row for row in rows if row not in shared]:
+        yield table(("Argument", "Meaning"), own_rows)
 
 
 def shared_arguments(commands: Iterable[Any]) -> list[tuple[str, str]]:
@@ -236,7 +244,7 @@ def cli() -> Iterator[str]:
     yield "See [Scripting](../guides/operations.md#scripting) for the exit codes."
     every_command = sorted(walk_commands(parser_with_examples(app)))
     commands = {words: command for words, command in every_command if words == current_name(words)}
-    shared = shared_arguments(commands.values())
+    shared = shared_arguments(one for one in commands.values() if not getattr(one, "sections", None))
     yield "## Shared arguments"
     yield table(("Argument", "Meaning"), shared)
     for words, command in commands.items():
@@ -244,11 +252,7 @@ def cli() -> Iterator[str]:
         yield inspect.cleandoc(command.help or "").replace("\b\n", "")
         if any(one.opts == SIGNER_OPTION for one in command.params):
             yield "*Signed.*"
-        rows = argument_rows(command)
-        if shared_names := [row[0] for row in rows if row in shared]:
-            yield f"[Shared arguments](#shared-arguments): {', '.join(shared_names)}."
-        if own_rows := [row for row in rows if row not in shared]:
-            yield table(("Argument", "Meaning"), own_rows)
+        yield from argument_tables(command, shared)
         examples = [line.strip() for line in (command.epilog or "").splitlines() if line.startswith("  remit")]
         only_repeats_heading = all(re.fullmatch(f"remit {words}( [A-Z]+)?", line) for line in examples)
         if not only_repeats_heading and not hasattr(command, "commands"):

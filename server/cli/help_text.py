@@ -1,4 +1,4 @@
-"""Groups the commands in `remit --help` by task and adds examples to each command's help.
+"""Lays out the help: groups the commands by task, describes options in ordinary words, and adds examples.
 
 Capitalized words in the examples are placeholders: COMMAND is an ID from `remit ls`, REVIEW from `remit review ls`.
 """
@@ -6,10 +6,10 @@ Capitalized words in the examples are placeholders: COMMAND is an ID from `remit
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, ClassVar, Final
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 
 from server.cli.index import _EVERYDAY, SECTIONS, current_name
 
@@ -28,6 +28,10 @@ init --home remit-home --operator anna
 init --intent branch.toml --set repository=/srv/app
 wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
+wrap shop --database postgresql://owner@db.example.org/shop
+wrap shop --database mysql://owner@db.example.org/shop --leave-out payment
+wrap app --database app.db --read-only
+wrap crm --openapi crm.json --url https://api.example.org --bearer-env CRM_KEY
 wrap prod --kubernetes --namespace shop
 wrap cloudflare
 wrap indexnow --set site=https://example.com --set key_env=INDEXNOW_KEY --yes
@@ -36,10 +40,13 @@ wrap --from claude-desktop --yes
 wrap --from .mcp.json github
 unwrap files
 sign-in tracker
+up
 up --for claude-desktop --install
 up --new-access --days 90
 up --url https://remit.example.org --slack -
+call
 call query_shop_sql '{"arguments": {"sql": "SELECT count(*) FROM customer"}}'
+call propose_files_create_directory '{"arguments": {"path": "/srv/notes/2030"}}'
 call query_command_status --token-file anna.token
 service install
 service install --isolated
@@ -144,6 +151,7 @@ people self-approval staging
 people two-approvers shop --deleted-rows 100
 people emergency ann
 people confirm-restore
+bot add nightly --system blog --unpublish --secret
 bot add nightly --owner ann --system shop --until 90d
 bot add tickets --system shop --secret --webhook https://example.org/hook
 bot ls
@@ -206,6 +214,16 @@ prove
 _ALL_COMMANDS: Final = "all commands"
 """The context object that selects the complete list."""
 _NEVER_CUT: Final = 1_000
+_WHERE_TO_START: Final = """\
+\b
+To start, run one of these. Each prints the next step.
+  remit init --wordpress URL       Publish articles from a pipeline or a chat.
+  remit wrap NAME --database URL   Change a database from a chat.
+  remit wrap --from CLIENT         Wrap the MCP servers that you have.
+
+\b
+`remit COMMAND --help` shows options and examples.
+`remit help --all` lists every command."""
 
 
 _ALIASES: Final = {
@@ -218,6 +236,37 @@ _ALIASES: Final = {
 }
 
 
+class _PlainCommand(TyperCommand):
+    """A command whose help uses ordinary words. `with_sections` also groups its options."""
+
+    sections: ClassVar[Mapping[str, str]] = {}
+
+    def collect_usage_pieces(self, ctx: Context) -> list[str]:
+        from server.cli._help.parameters import usage_of_arguments, visible
+
+        return ["[OPTIONS]", *usage_of_arguments(visible(self.params))]
+
+    def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
+        _write_parameters(self, self.sections, ctx, formatter)
+
+
+def with_sections(flags_by_heading: Mapping[str, str]) -> type[TyperCommand]:
+    """Return the `cls` of a command with many options. A heading's flags are separated by spaces."""
+
+    class CommandWithSections(_PlainCommand):
+        sections = flags_by_heading
+
+    return CommandWithSections
+
+
+def _write_parameters(command: Command, sections: Mapping[str, str], ctx: Context, formatter: HelpFormatter) -> None:
+    from server.cli._help.parameters import rows_by_section, visible
+
+    for heading, rows in rows_by_section(visible(command.get_params(ctx)), sections).items():
+        with formatter.section(heading):
+            formatter.write_dl([(row.usage, row.meaning) for row in rows])
+
+
 class CommandGroup(TyperGroup):
     """A command group that accepts aliases, and whose help does not truncate the command summaries."""
 
@@ -227,6 +276,10 @@ class CommandGroup(TyperGroup):
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
         return super().resolve_command(ctx, [self.resolve_command_alias(args[0]), *args[1:]])
+
+    def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
+        _write_parameters(self, {}, ctx, formatter)
+        self.format_commands(ctx, formatter)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the commands in sections by task."""
@@ -246,12 +299,22 @@ def new_command_group(help: str, *, alone: bool = False) -> typer.Typer:
 
 def parser_with_examples(app: typer.Typer) -> Command:
     """Build the parser and add examples to each command's help."""
+    _use_plain_help(app)
     root = typer.main.get_command(app)
     for words, verb in walk_commands(root):
         shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{current_name(words)} ")]
         verb.epilog = "\n".join(("\b", "Example:" if len(shown) == 1 else "Examples:", *shown))
-    root.epilog = "\b\n`remit COMMAND --help` shows options and examples.\n`remit help --all` lists every command."
+    root.epilog = _WHERE_TO_START
     return root
+
+
+def _use_plain_help(app: typer.Typer) -> None:
+    for command in app.registered_commands:
+        if command.cls in (None, TyperCommand):
+            command.cls = _PlainCommand
+    for group in app.registered_groups:
+        assert group.typer_instance is not None, "add_typer sets it"
+        _use_plain_help(group.typer_instance)
 
 
 def walk_commands(verb: Command, words: str = "") -> Iterator[tuple[str, Command]]:

@@ -109,7 +109,7 @@ SECTIONS: Final = {
     },
 }
 _EVERYDAY: Final = {
-    "Get started": ("wrap", "up", "login", "demo", "init"),
+    "Get started": ("init", "wrap", "bot", "up", "login", "demo"),
     "Approve": ("ls", "approve", "reject", "people"),
     "Look up": ("status", "history"),
     "Act as an agent": ("token", "call"),

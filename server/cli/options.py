@@ -25,7 +25,8 @@ HomeOption = Annotated[
     Path | None,
     typer.Option(
         "--home",
-        help="Directory with the configuration, keys and database (default: REMIT_HOME, ./remit-home, your only home).",
+        help="The folder with Remit's settings, keys and journal. Default: REMIT_HOME, then ./remit-home, "
+        "then your only home.",
         readable=False,  # the configuration loader reports an unreadable directory
     ),
 ]
@@ -38,7 +39,8 @@ OperatorOption = Annotated[
         "--operator",
         "--operator-key",
         metavar="NAME|FILE",
-        help="Your name or key file to sign with (default: REMIT_OPERATOR_KEY, then the home's only key).",
+        help="Sign with this person's key, or with this key file. Default: REMIT_OPERATOR_KEY, then the "
+        "home's only key.",
     ),
 ]
 

@@ -1,5 +1,7 @@
 """`remit init --wordpress` sets up a site and its further steps without an editor, also in an existing home."""
 
+import re
+import shlex
 import tomllib
 import zipfile
 
@@ -71,6 +73,22 @@ def test_one_command_adds_a_site_and_all_steps_to_a_home_and_can_be_repeated(des
     assert "a-secret-token" not in done.stdout + done.stderr + str(written(desk))
     assert b"remit_checks" in (desk.home / "monitoring.db").read_bytes()
     assert desk.remit("init", *account, *steps, *tokens).document["changed"] is False
+
+
+def test_setup_leads_to_a_bot_until_the_home_has_an_agent(desk, account):
+    first = desk.remit("init", *account, as_json=False).stdout
+    again = desk.remit("init", *account[:2], as_json=False).stdout
+    (step,) = re.findall(r"^  \(umask 077; remit bot add .*", first, re.MULTILINE)
+    assert f"{step}\n  remit up --home " in again
+    assert first.index("remit bot add") < first.index("--for claude-desktop")
+
+    words = shlex.split(step.partition("; remit ")[2].partition(" --home ")[0])
+    added = desk.remit(*words, as_json=False)
+    assert "REMIT_CLIENT_SECRET=" in added.stdout
+    assert added.stderr.splitlines()[-1].startswith("Next, run `remit up --home ")
+
+    changed = desk.remit("init", *account[:2], "--image-host", "a.example", as_json=False).stdout
+    assert changed.splitlines()[-2] == "Next, restart Remit:"
 
 
 def test_the_dialogue_offers_the_steps_and_asks_again_after_a_typo(desk, account, monkeypatch):

@@ -13,7 +13,7 @@ from _remit.error_codes import ErrorCode
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import describe_limits
 from server.cli._access.limits import report_wider_access
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
     JsonOption,
@@ -64,6 +64,10 @@ ReadDraftsOption = Annotated[
     bool,
     typer.Option("--read-drafts", help="Let the agent also read drafts and scheduled, private or protected posts."),
 ]
+_OPEN_SECTIONS: Final = {
+    "What the agent may do": "--agent --system --site --article --unpublish --no-reads --read-drafts",
+    "Limits": "--tokens --uses --days --risk",
+}
 
 
 def register(app: typer.Typer) -> None:
@@ -71,7 +75,7 @@ def register(app: typer.Typer) -> None:
     app.add_typer(decisions, name="decision", hidden=True)
 
 
-@decisions.command("open")
+@decisions.command("open", cls=with_sections(_OPEN_SECTIONS))
 def open_decision_command(
     agent: AgentOption,
     intent: IntentOption = None,
@@ -89,8 +93,8 @@ def open_decision_command(
         typer.Option(
             "--risk",
             help=(
-                "low (allows `approve --many`), medium, or high (operators who give the access or issue its "
-                "tokens cannot approve)."
+                "low, medium or high. Low allows `remit approve --many`. With high, whoever gave the access "
+                "or issued its tokens cannot approve."
             ),
         ),
     ] = "medium",

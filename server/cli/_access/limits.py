@@ -20,11 +20,13 @@ ReadOnlySwitch = Annotated[
 ]
 TableOption = Annotated[
     list[str] | None,
-    typer.Option("--table", help="Allow changes only to this TABLE or SYSTEM:TABLE. Reads stay. Repeatable."),
+    typer.Option(
+        "--table", help="Allow changes only to this TABLE or SYSTEM:TABLE. It does not limit reads. Repeatable."
+    ),
 ]
-AllTablesOption = Annotated[bool, typer.Option("--all-tables", help="Lift the limit of --table.")]
+AllTablesOption = Annotated[bool, typer.Option("--all-tables", help="Remove the limit that --table has set.")]
 UntilOption = Annotated[str | None, typer.Option("--until", help=_UNTIL_HELP)]
-UntilSwitch = Annotated[str | None, typer.Option("--until", help=f"{_UNTIL_HELP} `never` lifts that.")]
+UntilSwitch = Annotated[str | None, typer.Option("--until", help=f"{_UNTIL_HELP} `never` removes the end date.")]
 
 
 def report_wider_access(subject: str, gains: Sequence[str]) -> None:

@@ -42,7 +42,7 @@ from server.cli._access.decisions import (
 )
 from server.cli._access.limits import ReadOnlyOption, TableOption, UntilOption, check_table_option
 from server.cli._access.revoke import REVOKED, revoke_any
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
     JsonOption,
@@ -76,7 +76,7 @@ DecisionOption = Annotated[
     typer.Option(
         "--access",
         "--decision",
-        help="Issue under access that the agent already has. `remit access ls` lists the IDs.",
+        help="Use access that the agent already has. `remit access ls` lists the IDs.",
     ),
 ]
 EffectsOption = Annotated[
@@ -84,13 +84,18 @@ EffectsOption = Annotated[
     typer.Option(
         "--effects",
         help=(
-            "Time allowed to approve and execute (default: [engine] approval_ttl_s plus one day, normally 4d; "
-            "maximum 7d). If given, it also limits schedules, which may otherwise be a year ahead."
+            "How long a proposal may take to be approved and carried out. At most 7d. If you set it, it "
+            "also limits how far ahead a change can be scheduled, which is otherwise a year. Default: one "
+            "day more than [engine] approval_ttl_s, normally 4d."
         ),
     ),
 ]
-OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
-HostOption = Annotated[McpHost | None, typer.Option("--for", help="Print the configuration for this MCP client.")]
+OutOption = Annotated[
+    Path | None, typer.Option("--out", help="Write the token to this file, which only you can read, instead of stdout.")
+]
+HostOption = Annotated[
+    McpHost | None, typer.Option("--for", help="Print the configuration for this MCP client.", metavar="CLIENT")
+]
 InstallOption = Annotated[
     bool, typer.Option("--install", help="With --for: add Remit to the client's configuration, keeping a backup.")
 ]
@@ -102,26 +107,38 @@ _BriefOption = Annotated[
     bool | None,
     typer.Option(
         "--brief/--no-brief",
-        help="With --for: shorten results, leaving out the fields for programs (default: only with --install).",
+        help="With --for: shorten results by leaving out the fields that only programs need. Default: on "
+        "with --install, and otherwise off.",
     ),
 ]
 _BytesOption = Annotated[
-    int | None, typer.Option("--bytes", min=1, help="Maximum content size in bytes (default 262144).")
+    int | None, typer.Option("--bytes", min=1, help="Maximum size of a proposal's content, in bytes. Default: 262,144.")
 ]
 WatchOption = Annotated[
     bool,
     typer.Option("--watch", help="Keep renewing the token file until its access ends (see `remit access ls`)."),
 ]
 TtlOption = Annotated[
-    str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
+    str | None,
+    typer.Option(
+        "--ttl", help="How long a token is valid, e.g. 90s. At most 15m. Default: [issuer] token_ttl_s in remit.toml."
+    ),
 ]
+_ISSUE_SECTIONS: Final = {
+    "Who gets the token": "--agent --access",
+    "What it may propose": "--system --site --article --table --unpublish --repeat",
+    "What it may read": "--read-only --no-reads --read-drafts --query-only --any",
+    "Approval": "--approvals --allow-rules",
+    "Limits": "--uses --open --bytes --ttl --effects --until",
+    "Where the token goes": "--out --watch --for --install --install-in --transport --url --brief",
+}
 
 
 def register(app: typer.Typer) -> None:
     app.add_typer(tokens, name="token")
 
 
-@tokens.command("issue")
+@tokens.command("issue", cls=with_sections(_ISSUE_SECTIONS))
 def issue(
     agent: AgentOption,
     intent: IntentOption = None,

@@ -9,12 +9,13 @@ from __future__ import annotations
 import shlex
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
+from server.cli.help_text import with_sections
 from server.cli.options import (
     FullOption,
     HomeOption,
@@ -55,18 +56,30 @@ _PreviewAgainOption = Annotated[
 ]
 _UnguardOption = Annotated[
     bool,
-    typer.Option("--unguard-changed", help="With --preview-again: do not guard the fields that have changed."),
+    typer.Option(
+        "--unguard-changed",
+        help="With --preview-again: stop guarding the fields that have changed since the last preview, "
+        "unless the call sets them.",
+    ),
 ]
 _HashesOption = Annotated[
     list[str] | None,
     typer.Option(
-        "--hash", metavar="HASH", help="Content hash printed by --show. With --many, repeat for each proposal."
+        "--hash",
+        metavar="HASH",
+        help="Approve without a prompt, by the content hash that --show printed. With --many, repeat it "
+        "for each proposal.",
     ),
 ]
+_APPROVE_SECTIONS: Final = {
+    "Read the proposal": "--show --full --preview-again --unguard-changed",
+    "Approve it": "--hash --operator-key --at --allow-similar",
+    "Approve several proposals": "--many --access --agent --site --limit",
+}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("approve")(approve)
+    app.command("approve", cls=with_sections(_APPROVE_SECTIONS))(approve)
     app.command("unapprove")(unapprove)
     app.command("reject")(reject)
     app.command("request-changes")(request_changes)
@@ -235,7 +248,7 @@ def _approve_one(
                 signed = " ".join([*options, *approval_flags(allow_similar=allow_similar, run_at=run_at)])
                 raise _hash_needed(command, shown.approval.content_hash, signed)
             if not _prompt_confirmation(shown.confirmation, shown.slug):
-                raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
+                raise _not_confirmed(command, shown.confirmation)
         key = _load_operator_key(at.config, operator_key)
         act = await similar.signed(at, key) if similar else None
         signature = approvals.sign_with_local_key(shown, key, run_at_ms=run_at_ms)
@@ -247,6 +260,13 @@ def _approve_one(
             await show_outcomes(at, [shown.approval.root_id], output, home)
 
     with_installation(home, run_approve_one)
+
+
+def _not_confirmed(command: str, code: str) -> CommandFailed:
+    fix = f"The proposal is still waiting. To reject it, run `remit reject {command}`."
+    if code:
+        return CommandFailed("not_confirmed", f"Nothing was approved, because you did not type {code}.", fix)
+    return CommandFailed("not_confirmed", "Nothing was approved, because you did not answer yes.", fix)
 
 
 def _out_of_date(command: str) -> CommandFailed:

@@ -185,7 +185,7 @@ def _confirm_items(
             "Approve them one at a time with the commands above.",
         )
     if typer.prompt(f"Type {len(routine)} to approve {len(routine)} of {len(items)}") != str(len(routine)):
-        raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
+        raise CommandFailed("not_confirmed", f"Nothing was approved, because you did not type {len(routine)}.")
     return routine
 
 

@@ -9,7 +9,7 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from server.cli._access.decisions import parse_agent_name
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
     JsonOption,
@@ -43,8 +43,8 @@ _FactOption = Annotated[
     typer.Option(
         "--fact",
         metavar="NAME=VALUES",
-        help="Only if this fact of a connector's preview is among these values (columns=a,b), or in this range "
-        "(rows=1..5). Repeatable.",
+        help="Approve only if this fact of the preview has one of these values (columns=a,b), or is in "
+        "this range (rows=1..5). Repeatable.",
     ),
 ]
 _AnyOption = Annotated[
@@ -53,6 +53,12 @@ _AnyOption = Annotated[
 ]
 
 rules = new_command_group("Manage rules that approve within limits.")
+_ADD_SECTIONS: Final = {
+    "Which proposals it approves": (
+        "--system --place --agent --where --under --fact --any --drafts --repeats --request-ids"
+    ),
+    "Its budget": "--count --amount --each --total --per --for",
+}
 
 
 def register(app: typer.Typer) -> None:
@@ -60,11 +66,14 @@ def register(app: typer.Typer) -> None:
     app.add_typer(rules, name="rule")
 
 
-@rules.command("add")
+@rules.command("add", cls=with_sections(_ADD_SECTIONS))
 def add(
     name: Annotated[str, typer.Argument(help="Name shown in the journal and in status.")],
     intent: Annotated[
-        str, typer.Option("--system", "--intent", help="SYSTEM, SYSTEM.TOOL, SYSTEM.PATTERN or an intent.")
+        str,
+        typer.Option(
+            "--system", "--intent", help="What the rule covers: SYSTEM, SYSTEM.TOOL, SYSTEM.PATTERN or an intent."
+        ),
     ],
     amount: Annotated[
         str | None, typer.Option("--amount", metavar="FIELD", help="The argument that --each and --total limit.")
@@ -74,10 +83,15 @@ def add(
     count: Annotated[int | None, typer.Option("--count", min=1, help="Maximum commands per period.")] = None,
     per: Annotated[str, typer.Option("--per", help="Length of the rolling period.")] = "1d",
     where: Annotated[
-        list[str] | None, typer.Option("--where", metavar="FIELD=VALUE", help="Only with this value. Repeatable.")
+        list[str] | None,
+        typer.Option(
+            "--where", metavar="FIELD=VALUE", help="Approve only if this argument has this value. Repeatable."
+        ),
     ] = None,
-    place: Annotated[list[str] | None, typer.Option("--place", help="Only at this place. Repeatable.")] = None,
-    agent: Annotated[list[str] | None, typer.Option("--agent", help="Only for this agent. Repeatable.")] = None,
+    place: Annotated[list[str] | None, typer.Option("--place", help="Approve only at this place. Repeatable.")] = None,
+    agent: Annotated[
+        list[str] | None, typer.Option("--agent", help="Approve only this agent's proposals. Repeatable.")
+    ] = None,
     lifetime: Annotated[str, typer.Option("--for", help="Time until the rule expires (maximum 366d).")] = "30d",
     reason: ReasonOption = "",
     operator: OperatorOption = None,
@@ -86,19 +100,25 @@ def add(
     repeats: Annotated[bool, typer.Option("--repeats", help="Also approve deliberate repeats (repeat_of).")] = False,
     under: Annotated[
         list[str] | None,
-        typer.Option("--under", metavar="[FIELD=]FOLDER", help="Only for paths or URLs inside this one. Repeatable."),
+        typer.Option(
+            "--under", metavar="[FIELD=]FOLDER", help="Approve only paths or URLs inside this one. Repeatable."
+        ),
     ] = None,
     facts: _FactOption = None,
     free_facts: _AnyOption = None,
     request_ids: Annotated[
-        bool, typer.Option("--request-ids", help="Also approve the values of an earlier call under a new request ID.")
+        bool,
+        typer.Option(
+            "--request-ids",
+            help="Also approve a call that has the same values as an earlier one, but a new request ID.",
+        ),
     ] = False,
     drafts: Annotated[bool, typer.Option("--drafts", help="With --intent publish: approve only new drafts.")] = False,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget.
 
-    For a connector, such as a database or a cluster, limit what the preview may show. A rule with --fact approves a
-    call only if it names every fact that the call has, with --fact or --any.
+    The preview of a change to a database or a cluster has facts, such as its tables and its number of rows. --fact
+    limits them. A rule with --fact approves a call only if it names every fact of that call, with --fact or --any.
     """
     from server._access.tokens import agent_subject
     from server._rules.facts import limits_from_options
@@ -157,7 +177,10 @@ def revoke(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Revoke a rule. Its commands that are before their pivot then need a person's approval."""
+    """Revoke a rule.
+
+    Commands that it approved then need a person's approval, unless they have passed their point of no return.
+    """
     from server._rules.rules import revoke_rule
 
     view = with_installation(

@@ -31,7 +31,7 @@ def backup(
         typer.Argument(help="A new file, or a folder in which to create one. The default is backups/ in the home."),
     ] = None,
     daily: Annotated[
-        bool, typer.Option("--daily", help="Also make this folder that of a shared server's daily backups.")
+        bool, typer.Option("--daily", help="Also write a shared server's daily backups to this folder from now on.")
     ] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,

@@ -18,7 +18,7 @@ def register(app: typer.Typer) -> None:
 
 def export(
     role: Annotated[
-        Literal["gateway", "worker", "console", "issuer"], typer.Argument(help="Process that will use it.")
+        Literal["gateway", "worker", "console", "issuer"], typer.Argument(help="The process that will use the copy.")
     ],
     directory: Annotated[Path, typer.Argument(help="A new directory, or an earlier export to update.")],
     home: HomeOption = None,

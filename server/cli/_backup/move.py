@@ -23,8 +23,11 @@ def confirm_move(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Resume work after moving the home or its database. You sign that Remit did not run after this copy was made,
-    and that the old one will not be used again. Otherwise notifications could be sent twice."""
+    """Resume work after moving the home or its database.
+
+    You confirm with your key that Remit did not run after this copy was made, and that the old copy will not be used
+    again. If either is untrue, notifications could be sent twice.
+    """
     from server._access import freezes
     from server._backup import move
     from server.app import open_for_inspection

@@ -34,7 +34,9 @@ def search_history(
     as_json: JsonOption = False,
     csv: Annotated[bool, typer.Option("--csv", help="Print every read, proposal, approval and change as CSV.")] = False,
     since: Annotated[str | None, typer.Option(help="With --csv: the first day (2030-01-01), or an age (30d).")] = None,
-    until: Annotated[str | None, typer.Option(help="With --csv: the last day, or a time or an age.")] = None,
+    until: Annotated[
+        str | None, typer.Option(help="With --csv: the last day (2030-01-31), a time, or an age (7d).")
+    ] = None,
     person: Annotated[str | None, typer.Option(help="With --csv: only this person or agent.")] = None,
 ) -> None:
     """Find who changed a row, a file or another object.

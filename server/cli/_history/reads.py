@@ -26,7 +26,9 @@ def list_reads(
     site: Annotated[str | None, typer.Option("--site", "--place", help="Filter by site or place.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
-    search: Annotated[str, typer.Option("--search", help="Only reads with this ID, or this text in an argument.")] = "",
+    search: Annotated[
+        str, typer.Option("--search", help="List only the read with this ID, or reads with this text in an argument.")
+    ] = "",
     erase: Annotated[bool, typer.Option("--erase", help="Erase the arguments and results of all matches.")] = False,
     reason: ReasonOption = "erased by an operator",
     yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,

@@ -12,14 +12,16 @@ from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server.cli._access.limits import ReadOnlyOption, TableOption, check_table_option, report_wider_access
 from server.cli._people.webhook import HEADER_HELP, PRIVATE_HELP
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
     JsonOption,
     OperatorOption,
     acting_operator,
+    advice_with_home,
     distinct_values,
     parse_duration_s,
+    with_home,
     with_installation,
 )
 from server.cli.output import Output, render_table, text_line
@@ -36,32 +38,58 @@ bot = new_command_group("Add and manage bots, such as CI jobs and pipelines.")
 Name = Annotated[str, typer.Argument(help="Name of the bot, e.g. nightly.")]
 Until = Annotated[str, typer.Option(help="When its access ends: a duration (90d) or a day (2030-01-31).")]
 Open = Annotated[
-    int | None, typer.Option("--open", min=1, max=1_000_000, help="Unfinished commands at a time. A new bot has 500.")
+    int | None,
+    typer.Option(
+        "--open", min=1, max=1_000_000, help="Maximum number of unfinished commands at a time. A new bot has 500."
+    ),
 ]
-Uses = Annotated[int | None, typer.Option(min=1, max=1_000_000, help="Proposals per token. A new bot has 1,000.")]
+Uses = Annotated[
+    int | None,
+    typer.Option(min=1, max=1_000_000, help="Maximum number of proposals with one token. A new bot has 1,000."),
+]
 Proposals = Annotated[
-    int | None, typer.Option(min=1, max=1_000_000, help="Proposals until its access ends. A new bot has 1,000 a day.")
+    int | None,
+    typer.Option(
+        min=1,
+        max=1_000_000,
+        help="Maximum number of proposals until its access ends. A new bot has 1,000 for each day of its access.",
+    ),
 ]
 UploadMib = Annotated[
-    int | None, typer.Option(min=0, max=1_000_000, help="MiB of pictures to upload in 24 hours. A new bot has 500.")
+    int | None,
+    typer.Option(
+        min=0, max=1_000_000, help="Maximum MiB of pictures that it may upload in 24 hours. A new bot has 500."
+    ),
 ]
 _ISSUER_START_S: Final = 60
 _ISSUER_POLL_S: Final = 0.1
+_ADD_SECTIONS: Final = {
+    "What the bot may do": "--system --read-only --table --unpublish --allow-rules",
+    "Its credentials and owner": "--secret --owner --until",
+    "Its webhook": "--webhook --webhook-header --webhook-private",
+    "Limits": "--open --uses --proposals --upload-mib",
+}
 
 
 def register(app: typer.Typer) -> None:
     app.add_typer(bot, name="bot")
 
 
-@bot.command("add")
+@bot.command("add", cls=with_sections(_ADD_SECTIONS))
 def add(
     name: Name,
-    system: Annotated[list[str], typer.Option(help="A system that it may use. Repeatable.")],
+    system: Annotated[list[str], typer.Option(help="A site or system that the bot may use, such as blog. Repeatable.")],
     owner: Annotated[
-        str | None, typer.Option(help="Who answers for it, and on a shared server cannot approve for it. Default: you.")
+        str | None,
+        typer.Option(
+            help="The person who is responsible for the bot. On a shared server, they cannot approve its "
+            "proposals. Default: you."
+        ),
     ] = None,
     until: Until = "90d",
-    secret: Annotated[bool, typer.Option("--secret", help="Sign in with a client ID and secret, not a key.")] = False,
+    secret: Annotated[
+        bool, typer.Option("--secret", help="Give the bot an OAuth client ID and secret instead of a key.")
+    ] = False,
     webhook: Annotated[str | None, typer.Option(help="URL to which Remit posts the outcomes of its commands.")] = None,
     webhook_header: Annotated[str | None, typer.Option(help=HEADER_HELP)] = None,
     webhook_private: Annotated[bool, typer.Option("--webhook-private", help=PRIVATE_HELP)] = False,
@@ -79,7 +107,9 @@ def add(
 ) -> None:
     """Add a bot, and print its key or its client secret.
 
-    Only the key goes to stdout or, with --secret, the lines of an environment file. They are shown once.
+    A bot is a program, such as a pipeline, that signs in by itself and proposes changes. Its credentials are shown
+    only once, and nothing else goes to stdout, so you can redirect them to a file. They are a private key or, with
+    --secret, the lines of an environment file.
     """
     from server._people.bot_quotas import BotQuotas
     from server._people.bots import prepare_new_bot
@@ -110,8 +140,8 @@ def add(
         await check_table_option(at, change.bot.limits.writes)
         result = await _sign_and_apply(who, change)
         _show_credentials(at, change, result, Output(as_json))
-        if change.endpoint_keys:
-            await _wait_for_token_endpoint(at)
+        if change.endpoint_keys or not as_json:
+            Output(as_json=False).note(with_home(await _next_step(at, change), home))
 
     with_installation(home, run_add)
 
@@ -140,7 +170,7 @@ def renew(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Give a bot another end date and a new budget of proposals. Its key or secret and its scope stay."""
+    """Give a bot another end date and a new budget of proposals. It keeps its credentials and its systems."""
     from server._people.bot_quotas import BotQuotas
     from server._people.bots import describe_bot, prepare_renewal, require_bot
 
@@ -167,7 +197,7 @@ def set_quotas(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Change how much a bot may propose, from its next token on."""
+    """Change how much a bot may propose. The new limits start with its next token."""
     from server._people.bot_quotas import BotQuotas, describe_quotas
     from server._people.bots import prepare_quotas
 
@@ -280,7 +310,8 @@ def _show_credentials(at: Installation, change: BotChange, result: BotResult, ou
     for note in change.notes:
         output.note(note)
     if change.webhook:
-        output.note(f"Its outcomes go to {change.webhook.host}. To check, run `remit webhook test {found.name}`.")
+        test = advice_with_home(f"To check, run `remit webhook test {found.name}`.")
+        output.note(f"Its outcomes go to {change.webhook.host}. {test}")
     if change.client_secret:
         output.note("It signs in with OAuth client credentials. Save these settings, which are not shown again.")
         print(as_variables(values), flush=True)
@@ -293,16 +324,24 @@ def _show_credentials(at: Installation, change: BotChange, result: BotResult, ou
         output.note(line)
 
 
-async def _wait_for_token_endpoint(at: Installation) -> None:
-    """Return once a running `remit up` has started the endpoint, so that a script can sign in next."""
+async def _next_step(at: Installation, change: BotChange) -> str:
+    """The first bot enables the token endpoint. This waits for a running `remit up` to start it, as a script needs."""
     from server.cli._run.up_servers import is_up_running
+
+    if not is_up_running(at.config.home):
+        return (
+            "Next, run `remit up`, and then start your pipeline with these credentials. "
+            "If you use `remit serve --http` instead, also run `remit issuer`."
+        )
+    if change.endpoint_keys and not await _token_endpoint_starts(at):
+        return "The running `remit up` has not started the token endpoint. Check its output, and restart it."
+    return "Remit is running. Next, start your pipeline with these credentials."
+
+
+async def _token_endpoint_starts(at: Installation) -> bool:
     from server.configuration._team import reachable_host
     from server.configuration.loader import load_settings_as_written
 
-    output = Output(as_json=False)
-    if not is_up_running(at.config.home):
-        output.note("The bot can sign in once `remit up` runs. Beside `remit serve --http`, run `remit issuer`.")
-        return
     endpoint = load_settings_as_written(at.config.home).token_endpoint
     for _ in range(int(_ISSUER_START_S / _ISSUER_POLL_S)):
         try:
@@ -311,5 +350,5 @@ async def _wait_for_token_endpoint(at: Installation) -> None:
             await asyncio.sleep(_ISSUER_POLL_S)
         else:
             connection.close()
-            return
-    output.note("The running `remit up` has not started the token endpoint. Check its output, and restart it.")
+            return True
+    return False

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 def confirm(
     pairs: Annotated[
-        list[str], typer.Argument(metavar="NAME CODE...", help="Each person's name and the code that they sent you.")
+        list[str], typer.Argument(metavar="NAME CODE", help="Each person's name and the code that they sent you.")
     ],
     home: HomeOption = None,
     as_json: JsonOption = False,

@@ -54,14 +54,18 @@ def invite(
     replace: Annotated[
         bool, typer.Option("--replace", help="Remove an existing person's passkeys now, and let them create another.")
     ] = False,
-    all_systems: Annotated[bool, typer.Option("--all-systems", help="Lift the limits of --system and --site.")] = False,
+    all_systems: Annotated[
+        bool, typer.Option("--all-systems", help="Remove the limits that --system and --site have set.")
+    ] = False,
     all_tables: AllTablesOption = False,
 ) -> None:
     """Print a single-use invitation for each person.
 
-    Without --use, --approve or --role, they may use agents and approve. With --read-only or --table, they use agents,
-    and approve only with --approve. An invitation grants nothing until `remit people confirm`.
-    Inviting someone again keeps the roles and limits that no option changes.
+    By default, an invited person may use agents and approve. --use, --approve and --role give only the roles that you
+    name. With --read-only or --table, the person may use agents, and may approve only if you add --approve.
+
+    An invitation grants nothing until you run `remit people confirm`. If you invite someone again, they keep the roles
+    and limits that no option changes.
     """
     from server._access.widening import person_gains
     from server._people import invitations as _invitations

@@ -161,8 +161,8 @@ def passkey_only(
 ) -> None:
     """Stop a key file from approving, so that only a passkey can.
 
-    Rules and unused approvals that the key signed become invalid. It still signs tokens and repairs. No restart is
-    needed. If you lose your passkeys, remove key_approves from your section of remit.toml.
+    Rules and unused approvals that the key signed become invalid. The key can still sign tokens and repairs. No
+    restart is needed. If you lose your passkeys, remove key_approves from your section of remit.toml.
     """
     from server._people.operator_config import require_passkey
     from server._permissions.operators import named_operator

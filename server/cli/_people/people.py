@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import typer
 
 from server.cli._people import (
@@ -18,10 +20,16 @@ from server.cli._people import (
     self_approval,
     two_approvers,
 )
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
+
+_INVITE_SECTIONS: Final = {
+    "Roles": "--use --approve --role",
+    "Limits": "--system --site --read-only --table --until --all-systems --all-tables",
+    "Someone who is already in the team": "--add-device --replace",
+}
 
 people = new_command_group("Invite people, and manage their roles and passkeys.")
-people.command("invite")(invite.invite)
+people.command("invite", cls=with_sections(_INVITE_SECTIONS))(invite.invite)
 people.command("confirm")(confirm.confirm)
 people.command("confirm-restore")(confirm_restore.confirm_restore)
 people.command("set")(change.change)

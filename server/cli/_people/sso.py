@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -16,7 +16,7 @@ from server._access.limit_options import describe_limits
 from server._people.wording import describe_access
 from server.cli._access.limits import report_wider_access
 from server.cli._people import sso_group
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
 from server.cli.output import Output, render_table, text_line
 from server.exits import CommandFailed, ExitCode
@@ -29,49 +29,71 @@ if TYPE_CHECKING:
 sso = new_command_group("Let people sign in through an OpenID Connect provider.")
 Name = Annotated[str, typer.Argument(help="Name of the person.")]
 _TrustOption = Annotated[
-    bool | None, typer.Option("--trust-approvers/--confirm-approvers", help="Let the provider alone create approvers.")
+    bool | None,
+    typer.Option(
+        "--trust-approvers/--confirm-approvers",
+        help="Accept new approvers from the provider without `remit sso confirm`, or require that confirmation.",
+    ),
 ]
 
 sso.command("group")(sso_group.group)
+_SETUP_SECTIONS: Final = {
+    "The provider": "--client-id --secret-file --scopes --groups-claim",
+    "Who gets access": "--use --approve --drop-group --trust-approvers --invited-only",
+    "How long access lasts": "--check-every --lapse-after --sign-in-every",
+}
 
 
 def register(app: typer.Typer) -> None:
     app.add_typer(sso, name="sso")
 
 
-@sso.command("setup")
+@sso.command("setup", cls=with_sections(_SETUP_SECTIONS))
 def setup(
     issuer: Annotated[str | None, typer.Argument(help="The provider's issuer URL.")] = None,
     client_id: Annotated[str | None, typer.Option(help="Remit's client ID at the provider.")] = None,
     secret_file: Annotated[
         Path | None, typer.Option(help="File with the client secret, or - for stdin (default: ask).")
     ] = None,
-    use: Annotated[list[str] | None, typer.Option(help="GROUP or GROUP=SYSTEM,... that may use agents.")] = None,
-    approve: Annotated[list[str] | None, typer.Option(help="GROUP or GROUP=SYSTEM,... that may approve.")] = None,
-    drop_group: Annotated[list[str] | None, typer.Option(help="Group that no longer has access.")] = None,
+    use: Annotated[
+        list[str] | None,
+        typer.Option(help="Let this group use agents. Write GROUP=SYSTEM,... to name its systems. Repeatable."),
+    ] = None,
+    approve: Annotated[
+        list[str] | None,
+        typer.Option(help="Let this group approve. Write GROUP=SYSTEM,... to name its systems. Repeatable."),
+    ] = None,
+    drop_group: Annotated[list[str] | None, typer.Option(help="End this group's access. Repeatable.")] = None,
     groups_claim: Annotated[str | None, typer.Option(help="Claim that lists the groups (default: groups).")] = None,
     scopes: Annotated[str | None, typer.Option(help="Scopes to request, separated by spaces.")] = None,
-    check_every: Annotated[str | None, typer.Option(help="Time between checks of a person (default: 5m).")] = None,
-    lapse_after: Annotated[str | None, typer.Option(help="How long access outlasts a check (default: 12h).")] = None,
+    check_every: Annotated[
+        str | None, typer.Option(help="How often Remit checks each person with the provider (default: 5m).")
+    ] = None,
+    lapse_after: Annotated[
+        str | None,
+        typer.Option(help="How long a person keeps access after their last successful check (default: 12h)."),
+    ] = None,
     trust_approvers: _TrustOption = None,
     invited_only: Annotated[
         bool | None,
         typer.Option(
             "--invited-only/--any-member",
-            help="Accept only invited people's accounts, or any member's even though some people never linked theirs.",
+            help="Accept only the accounts of invited people. Or accept every member of the groups, even if "
+            "some existing people have not linked their accounts.",
         ),
     ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
     sign_in_every: Annotated[
-        str | None, typer.Option(help="How long access outlasts a sign-in at the provider (default: 7d).")
+        str | None, typer.Option(help="How often people must sign in at the provider again (default: 7d).")
     ] = None,
 ) -> None:
     """Set up the provider, and map its groups to roles and systems.
 
-    First register a web application at the provider, with the redirect URI https://YOUR-SERVER/sso/callback. The
-    options for groups are repeatable. Run this again to change only what you name. No restart is needed.
-    A group that is named without systems keeps those that it has. GROUP=* gives it all.
+    First register a web application at the provider, with the redirect URI https://YOUR-SERVER/sso/callback.
+
+    If you run this again, it changes only what you name, and no restart is needed. A group that you name without
+    systems keeps the systems that it has. GROUP=* gives it all systems.
     """
     import asyncio
 

@@ -20,10 +20,16 @@ _ROWS_MAX = 10**12
 
 def two_approvers(
     systems: Annotated[list[str] | None, typer.Argument(help="Names of the systems. Default: all.")] = None,
-    rows: Annotated[int | None, typer.Option(min=0, max=_ROWS_MAX, help="Above this many rows or objects.")] = None,
-    deletions: Annotated[bool, typer.Option("--deletions", help="For every deletion.")] = False,
-    deleted_rows: Annotated[int | None, typer.Option(min=0, max=_ROWS_MAX, help="Above this many deletions.")] = None,
-    irreversible: Annotated[bool, typer.Option("--irreversible", help="For what cannot be undone.")] = False,
+    rows: Annotated[
+        int | None, typer.Option(min=0, max=_ROWS_MAX, help="Require two approvers above this many rows or objects.")
+    ] = None,
+    deletions: Annotated[bool, typer.Option("--deletions", help="Require two approvers for every deletion.")] = False,
+    deleted_rows: Annotated[
+        int | None, typer.Option(min=0, max=_ROWS_MAX, help="Require two approvers above this many deletions.")
+    ] = None,
+    irreversible: Annotated[
+        bool, typer.Option("--irreversible", help="Require two approvers for changes that cannot be undone.")
+    ] = False,
     off: Annotated[bool, typer.Option("--off", help="Remove the requirement.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
@@ -31,8 +37,8 @@ def two_approvers(
 ) -> None:
     """Require two approvers for large changes, deletions, or what cannot be undone.
 
-    Any one of the conditions is enough. Those that you omit stay. They also apply to waiting proposals.
-    Without an option, show what is required. No restart is needed.
+    A change needs two approvers if it meets any of the conditions, even if it is already waiting. Conditions that you
+    set earlier stay, unless you pass --replace. Without an option, this shows the conditions. No restart is needed.
     """
     from server._people.two_approvers import approver_count, describe_limits, loosened_limits, set_two_approvers
     from server.configuration._team import TwoApproversSection

@@ -139,7 +139,7 @@ def _confirm_rulings(count: int, output: Output, chosen: tuple[ReviewItem, ...],
         )
     output.show({}, *_render_reviews(chosen, now_ms))
     if typer.prompt(f"Type {count} to apply the ruling to these reviews") != str(count):
-        raise CommandFailed("not_confirmed", "No ruling was submitted: the confirmation did not match.")
+        raise CommandFailed("not_confirmed", f"No ruling was submitted, because you did not type {count}.")
 
 
 async def _submit_rulings(

@@ -45,14 +45,18 @@ def register(app: typer.Typer) -> None:
 @inbox.command("add")
 def add(
     says: Annotated[str, typer.Argument(help="What you observed: there (it exists) or gone (it is missing).")],
-    command: Annotated[str | None, typer.Option("--about", help="ID of the command the report is about.")] = None,
+    command: Annotated[
+        str | None, typer.Option("--about", help="ID of the command the report is about.", metavar="COMMAND")
+    ] = None,
     step: Annotated[
         str | None, typer.Option("--step", help="Step the report is about (default: the publishing step).")
     ] = None,
     message: Annotated[
         str | None,
         typer.Option(
-            "--message", help="Report on a sent message instead of a command: SYSTEM=ID, e.g. mail=<remit.…@…>."
+            "--message",
+            help="Report on a sent message instead of a command: SYSTEM=ID, e.g. mail=<remit.…@…>.",
+            metavar="SYSTEM=ID",
         ),
     ] = None,
     code: Annotated[str, typer.Option("--code", help="Label for the event, e.g. bounced (a-z, 0-9 and _).")] = "seen",

@@ -29,7 +29,8 @@ def move_site(
     name: Annotated[str, typer.Argument(help="Name of the site in remit.toml, e.g. blog.")],
     url: Annotated[str, typer.Argument(help="The site's new URL. Remit sends the saved password there.")],
     allow_missing: Annotated[
-        bool, typer.Option("--allow-missing", help="Move although some articles were deleted or got another slug.")
+        bool,
+        typer.Option("--allow-missing", help="Move even if some articles were deleted or have another slug there."),
     ] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
-from server.cli.help_text import new_command_group
+from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     FullOption,
     HomeOption,
@@ -40,6 +40,9 @@ if TYPE_CHECKING:
 review = new_command_group("Resolve problems that need a person's ruling.")
 ReviewArgument = Annotated[str, typer.Argument(help="Review ID or prefix.")]
 KindOption = Annotated[str | None, typer.Option("--kind", help="Filter by review kind, e.g. OUTCOME_UNKNOWN.")]
+_RULE_SECTIONS: Final = {
+    "Rule on many reviews": "--as --kind --cause --older-than --newer-than --limit --pace --dry-run --yes",
+}
 
 
 def register(app: typer.Typer) -> None:
@@ -168,12 +171,14 @@ def assign(
     with_installation(home, run_assign)
 
 
-@review.command("rule")
+@review.command("rule", cls=with_sections(_RULE_SECTIONS))
 def rule(
     review_id: Annotated[str | None, typer.Argument(help="Review ID or prefix. Omit it to rule in bulk.")] = None,
     verdict: Annotated[str | None, typer.Argument(help="A verdict listed by `remit review show`.")] = None,
     reason: ReasonOption = "",
-    as_: Annotated[str | None, typer.Option("--as", help="The verdict, instead of the VERDICT argument.")] = None,
+    as_: Annotated[
+        str | None, typer.Option("--as", help="The verdict, instead of the VERDICT argument.", metavar="VERDICT")
+    ] = None,
     cause: Annotated[str | None, typer.Option("--cause", help="In bulk: filter by cause code.")] = None,
     kind: KindOption = None,
     older_than: Annotated[

@@ -34,7 +34,10 @@ def register(app: typer.Typer) -> None:
 def call(
     tool: Annotated[str, typer.Argument(help="The tool's name, e.g. query_shop_sql. Omit it to list the tools.")] = "",
     arguments: Annotated[
-        str, typer.Argument(help="Its arguments as a JSON object, or - to read them from stdin.")
+        str,
+        typer.Argument(
+            metavar="JSON", show_default=False, help="The tool's input as a JSON object, or - to read it from stdin."
+        ),
     ] = "{}",
     token_file: Annotated[
         Path | None, typer.Option("--token-file", help="The agent's token (default: the one that `remit up` writes).")
@@ -52,6 +55,15 @@ def call(
 
     Remit must be running. The call has only the token's access, and a proposal needs approval like any other. It prints
     the short result that a model reads, or with --json the complete one. A refused call exits with 1.
+
+    A tool of a database, a cluster or a wrapped server takes its own values in an object named "arguments". Remit's
+    options go beside that object:
+
+    \b
+      `{"request_id": "T-1001", "arguments": {"path": "/srv/notes/2030"}}`
+
+    Other tools, such as propose_publish, take all their values at the top level. `remit call --json` lists each tool
+    with its schema.
     """
     from server.cli._run.call_target import choose_target
     from server.transport._brief import brief_result

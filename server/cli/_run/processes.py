@@ -144,7 +144,10 @@ def connect(
     ] = None,
     brief: Annotated[
         bool,
-        typer.Option("--brief", help="Give the model a short status and each tool's own result, for fewer tokens."),
+        typer.Option(
+            "--brief",
+            help="Give the model only a short status and each tool's own result, which uses less of its context.",
+        ),
     ] = False,
     sign_in: Annotated[
         Path | None, typer.Option("--sign-in", help="Renew tokens from this file, which `remit join` writes.")

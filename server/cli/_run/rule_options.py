@@ -13,11 +13,22 @@ if TYPE_CHECKING:
     from server.configuration.loader import Config
 
 AllowRulesOption = Annotated[
-    bool, typer.Option("--allow-rules", help="Let all approval rules apply, not only this agent's rules of an hour.")
+    bool,
+    typer.Option(
+        "--allow-rules",
+        help="Let every approval rule approve this agent's proposals. By default, a rule applies only if "
+        "it names this agent and lasts at most an hour.",
+    ),
 ]
-NoRulesOption = Annotated[bool, typer.Option("--no-rules", help="Let no approval rule apply.")]
+NoRulesOption = Annotated[
+    bool, typer.Option("--no-rules", help="Require a person's approval even where a rule matches.")
+]
 ShortRulesOption = Annotated[
-    bool, typer.Option("--short-rules", help="Lift an earlier --no-rules: let this agent's rules of an hour apply.")
+    bool,
+    typer.Option(
+        "--short-rules",
+        help="Return to the default after --no-rules: a rule applies if it names this agent and lasts at most an hour.",
+    ),
 ]
 
 

@@ -28,7 +28,7 @@ from server._clients.config import (
     client_configuration,
     format_configuration,
 )
-from server._clients.profiles import OTHER_CLIENTS
+from server.cli import _next_steps
 from server.cli._access.decisions import AgentOption, NoReadsOption, ReadDraftsOption, parse_agent_name
 from server.cli._access.token import (
     DecisionOption,
@@ -45,6 +45,7 @@ from server.cli._run.processes import bind_listener
 from server.cli._run.rule_options import AllowRulesOption, NoRulesOption, ShortRulesOption, save_team_rules
 from server.cli._run.shared_server.options import ListenOption, SlackOption, UrlOption
 from server.cli._run.up_options import ReadsOption, TokenOptions
+from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output
 from server.configuration._isolation import isolated_home
@@ -65,14 +66,22 @@ CHECK_S: Final = 2.0
 LOCK_NAME: Final = "up.lock"
 _NewAccessOption = Annotated[
     bool,
-    typer.Option("--new-access", "--new-decision", help="Grant the agent access again, to everything now configured."),
+    typer.Option(
+        "--new-access", "--new-decision", help="Give the agent new access, to everything that is now configured."
+    ),
 ]
 
 log = logging.getLogger("remit.up")
+_SECTIONS: Final = {
+    "Connect an MCP client": "--for --install --install-in",
+    "The agent's access": "--agent --new-access --days --access --read-drafts --no-reads --reads --ttl",
+    "Approval rules": "--allow-rules --no-rules --short-rules",
+    "A server for a team": "--url --listen --slack",
+}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("up")(up)
+    app.command("up", cls=with_sections(_SECTIONS))(up)
 
 
 def up(
@@ -100,10 +109,13 @@ def up(
 ) -> None:
     """Start Remit and connect your agent to it.
 
-    Runs the gateway, a worker and the console. The first run gives the agent access to everything that is configured,
-    and its token is renewed until that access ends. While Remit is running, use --for, --access or --new-access from
-    another terminal. Systems that were wrapped since then are added to the agent's access, and loaded.
-    --no-rules, --no-reads and --ttl stay in effect at later starts, until another option lifts them.
+    This runs the gateway that agents and bots call, a worker, and the console in which you approve. The first start
+    gives the agent access to everything that is configured, and Remit renews its token until that access ends.
+
+    --no-rules, --no-reads and --ttl stay in effect at later starts, until another option changes them.
+
+    While Remit is running, you can run this again in another terminal, with --for, --access or --new-access. That also
+    loads the systems that you have wrapped since the start, and adds them to the agent's access.
 
     With --url, a team shares this server. Everyone then signs in for their own agents, on one port behind a TLS proxy.
     """
@@ -567,13 +579,9 @@ class UpSession:
         if self.host is None and isolated_home(self.at.config.home):  # its account cannot edit the clients' files
             step = f"To print the entry for another MCP client, run `{self._up_command} --for CLIENT`."
             return {}, [self._add_home_option_to_advice(step)]
-        if self.host is None and (moved := up_protection.moved_clients(self.at.config)):
-            return {}, [f"Next, restart {' and '.join(moved)}, and ask for a change. You approve it in the console."]
         if self.host is None:
-            hosts = ", ".join(OTHER_CLIENTS)
-            command = f"{self._up_command} --for claude-desktop --install"
-            step = f"To connect an MCP client, run `{command}` in another terminal."
-            return {}, [self._add_home_option_to_advice(step), f"--for also accepts {hosts}."]
+            steps = _next_steps.after_start(self.at.config, self._up_command)
+            return {}, [self._add_home_option_to_advice(step) for step in steps]
         token_file = up_protection.client_token_file(self.at.config, self.renewal.file)
         reach = GatewayConnection(remit=own_command(), url=self.url, home=self.at.config.home, token_file=token_file)
         entry = client_configuration(self.host, ConnectionMode.CONNECT, reach)

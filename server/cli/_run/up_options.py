@@ -16,7 +16,7 @@ from server.cli.output import Output
 from server.configuration._up_limits import OPTIONS_NAME, UpLimits, last_start_options
 from server.exits import CommandFailed, ExitCode
 
-ReadsOption = Annotated[bool, typer.Option("--reads", help="Lift an earlier --no-reads.")]
+ReadsOption = Annotated[bool, typer.Option("--reads", help="Allow reads again after --no-reads.")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,7 @@ import errno
 import platform
 import socket
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
@@ -31,15 +31,6 @@ def bypass_line(config: Config) -> str:
     direct = [symptom for symptom in found if symptom.code == ErrorCode.DIRECT_ENTRY]
     advice = f" {direct[0].detail}. {direct[0].fix}" if direct else " `remit doctor` shows how to close each way."
     return _bypasses.summarize(by_tools) + advice * bool(codes)
-
-
-def moved_clients(config: Config) -> list[str]:
-    """Return the clients that `remit wrap --from` has already connected."""
-    from server._clients.moved_entries import MovedEntries
-
-    with suppress(CommandFailed):
-        return list(dict.fromkeys(each.place.client.value for each in MovedEntries.of(config.home).entries))
-    return []
 
 
 def console_name_warning(config: Config) -> str:

@@ -44,7 +44,9 @@ def doctor(
     offline: Annotated[bool, typer.Option("--offline", help="Skip checks that contact external systems.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
-    show_all: Annotated[bool, typer.Option("--all", help="Also list advice on hardening, and time limits.")] = False,
+    show_all: Annotated[
+        bool, typer.Option("--all", help="Also list advice on hardening, and the time limits.")
+    ] = False,
 ) -> None:
     """Check the clock, disk, keys, journal and external systems.
 

@@ -33,7 +33,7 @@ def register(app: typer.Typer) -> None:
 
 def join(
     link: Annotated[str, typer.Argument(help="Your invitation link or, once you can log in, the server's URL.")],
-    host: Annotated[McpHost, typer.Option("--for", help="The MCP client to connect.")],
+    host: Annotated[McpHost, typer.Option("--for", help="The MCP client to connect.", metavar="CLIENT")],
     install: Annotated[bool, typer.Option(help="Add Remit to the client's configuration, or print the entry.")] = True,
     install_in: Annotated[
         Path | None, typer.Option(help="Write the entry to this file, such as a project's .mcp.json.")

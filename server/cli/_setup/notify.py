@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from _remit.error_codes import ErrorCode
+from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
@@ -23,7 +24,7 @@ _OTHERWISE: Final = "Check [notify.{name}] and its secret files, then run `remit
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="Test notification lists.", no_args_is_help=True, rich_markup_mode=None)
+    group = new_command_group("Test notification lists.")
     group.command("test")(send_test)
     app.add_typer(group, name="notify")
 
@@ -31,7 +32,7 @@ def register(app: typer.Typer) -> None:
 def send_test(
     name: Annotated[
         str | None,
-        typer.Argument(metavar="[LIST]", help="Name of a [notify.LIST] section. Default: all in [alerts] notify."),
+        typer.Argument(metavar="LIST", help="Name of a [notify.LIST] section. Default: all in [alerts] notify."),
     ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,

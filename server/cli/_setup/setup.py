@@ -7,13 +7,14 @@ import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from _remit.error_codes import ErrorCode
-from server._clients.profiles import other_clients_hint
+from server.cli import _next_steps
 from server.cli._setup.new_home import warn_if_in_checkout
+from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_fields, render_table, text_line
 from server.cli.version import installed_version
@@ -24,19 +25,24 @@ if TYPE_CHECKING:
     from server._setup.init_home import NewHome
     from server.cli._setup.site_connection import SiteRequest
     from server.cli._setup.site_report import SiteReport
+    from server.configuration.loader import Config
+    from server.installation import Installation
 
 _ReadDraftsOption = Annotated[
     bool | None,
     typer.Option("--read-drafts/--no-read-drafts", help="Let agents see drafts and scheduled posts (default: ask)."),
 ]
 _GithubOption = Annotated[
-    str | None, typer.Option("--github", metavar="OWNER/NAME", help="Archive articles in this repository.")
+    str | None, typer.Option("--github", metavar="OWNER/NAME", help="Archive articles in this GitHub repository.")
 ]
 _GithubTokenOption = Annotated[
     Path | None, typer.Option("--github-token-file", help="File with GitHub's token (default: ask).")
 ]
 _CloudflareOption = Annotated[
-    str | None, typer.Option("--cloudflare", metavar="ZONE", help="Purge the cache of this zone ID.")
+    str | None,
+    typer.Option(
+        "--cloudflare", metavar="ZONE", help="Purge the article from the cache of the Cloudflare zone with this ID."
+    ),
 ]
 _CloudflareTokenOption = Annotated[
     Path | None, typer.Option("--cloudflare-token-file", help="File with Cloudflare's token (default: ask).")
@@ -50,23 +56,33 @@ _ImageHostOption = Annotated[
     list[str] | None, typer.Option("--image-host", metavar="HOST", help="Host to download pictures from. Repeatable.")
 ]
 _PostTypeOption = Annotated[
-    list[str] | None, typer.Option("--post-type", metavar="NAME", help="Custom type that agents may use. Repeatable.")
+    list[str] | None,
+    typer.Option("--post-type", metavar="NAME", help="Custom post type that agents may use. Repeatable."),
 ]
 _CustomFieldOption = Annotated[
     list[str] | None,
     typer.Option("--custom-field", metavar="KEY", help="Custom field that agents may set. Repeatable."),
 ]
+_INIT_SECTIONS: Final = {
+    "A WordPress site": "--wordpress --user --password-file --site --proxy --ca",
+    "What agents may do on the site": "--read-drafts --require --image-host --post-type --custom-field",
+    "Further steps": ("--github --github-token-file --cloudflare --cloudflare-token-file --monitor --record"),
+    "Your own intent": "--intent --set",
+}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("init")(init)
+    app.command("init", cls=with_sections(_INIT_SECTIONS))(init)
     app.command("upgrade")(upgrade)
     app.command("migrate")(migrate)
 
 
 def init(
     home: HomeOption = None,
-    tenant: Annotated[str, typer.Option("--tenant", help="Organization name, used in idempotency keys.")] = "local",
+    tenant: Annotated[
+        str,
+        typer.Option("--tenant", help="Name of your organization. It becomes part of each command's idempotency key."),
+    ] = "local",
     operator: Annotated[str | None, typer.Option("--operator", help="Name of the first administrator (you).")] = None,
     as_json: JsonOption = False,
     wordpress: Annotated[
@@ -102,7 +118,10 @@ def init(
 ) -> None:
     """Create a Remit home for your WordPress site or the sandbox.
 
-    In an existing home, --wordpress adds the site or updates its settings.
+    The home is the folder with Remit's settings, keys and journal. Without --wordpress or --intent, it uses the
+    sandbox: fake services on this machine. In an existing home, --wordpress adds the site or updates its settings.
+
+    For a database, a cluster, an API or an MCP server, run `remit wrap` instead, which also creates a home.
 
     The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
     """
@@ -171,10 +190,34 @@ def _update_home(home: Path | None, tenant: str, operator: str | None, request: 
         render_fields(report.rows().items()),
     )
     _print_advice(report, output)
-    if is_changed and not output.as_json:
+    if output.as_json:
+        return
+    if not before.team.is_shared and not _has_agent(config):  # the usual case after the plugin was installed
+        _print_steps(_next_steps.for_site(account.name, _home_option(home)))
+    elif is_changed:
         known = before.site.get(account.name)
         keeps_access = known is not None and request.read_drafts in (None, known.read_drafts)
-        print(f"\nNext, restart Remit:\n  remit up{'' if keeps_access else ' --new-access'}{_home_option(home)}")
+        command = "remit up" if keeps_access else "remit up --new-access"
+        _print_steps(["Next, restart Remit:", f"  {command}{_home_option(home)}"])
+
+
+def _has_agent(config: Config) -> bool:
+    """Whether a bot, a token or a start of Remit has ever given an agent access."""
+    from execution.store._access import authority
+    from execution.store.errors import StoreError
+    from server.cli.options import with_installation
+
+    async def has_access(at: Installation) -> bool:
+        return bool(await at.store.read(lambda conn: authority.list_decisions(conn, at.tenant, limit=1)))
+
+    try:
+        return with_installation(config.home, has_access, urgent=True)
+    except (StoreError, CommandFailed):  # the site is saved, so only the advice is at stake
+        return True
+
+
+def _print_steps(lines: list[str]) -> None:
+    print("", *lines, sep="\n")
 
 
 def _print_advice(report: SiteReport | None, output: Output) -> None:
@@ -305,12 +348,12 @@ def _show_home(made: NewHome, report: SiteReport | None, output: Output, home_op
         rows = report.rows() | rows
     output.show(data, text_line(f"Created {made.home}. {ready}", "bold green"), render_fields(rows.items()))
     _print_advice(report, output)
-    if not output.as_json:  # not wrapped, so that the command can be copied
-        print(
-            "\nNext, start Remit and connect your MCP client:\n"
-            f"  remit up --for claude-desktop --install{home_option}\n"
-            f"{other_clients_hint()}"
-        )
+    if output.as_json:
+        return
+    if report is None:
+        _print_steps(_next_steps.for_chat(home_option))
+    else:
+        _print_steps(_next_steps.for_site(report.account.name, home_option))
 
 
 def upgrade(

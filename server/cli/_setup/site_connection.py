@@ -44,6 +44,8 @@ def new_account(request: SiteRequest, output: Output) -> WordPressAccount:
     account = wordpress_setup.tested_account(
         request.url, request.name or _DEFAULT_NAME, request.user, request.password_file, request.network, output
     )
+    if not request.is_scripted and request.read_drafts is None:
+        output.note("The account works. To answer no to the optional questions that follow, press Enter.")
     return wordpress_setup.with_drafts_choice(account, request.read_drafts, ask=not request.is_scripted)
 
 

@@ -2,12 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
-
-from typer.core import TyperCommand
-
-if TYPE_CHECKING:
-    from server.cli._typer_internals import Context, HelpFormatter
+from typing import Final
 
 CONNECTOR_OPTIONS: Final = {
     "database": (
@@ -29,38 +24,21 @@ CONNECTOR_OPTIONS: Final = {
     ),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }
-_ARGUMENTS: Final = "Arguments"
-_GENERAL: Final = "Options"
-_SECTIONS: Final = {
-    "A system that Remit ships": ("answers",),
-    "An MCP server that Remit starts (-- COMMAND)": ("env", "trust_folder"),
-    "A hosted MCP server or an HTTP API": ("url", "bearer_env", "header_env", "query_env"),
-    "Only a hosted MCP server": (
-        "sign_in",
-        "client_id",
-        "client_secret_env",
-        "scope",
-        "issuer",
-        "redirect_url",
-    ),
-    "Only an HTTP API": ("openapi", "operation", "basic_env", "unchecked_body"),
-    "The tools of an MCP server or an HTTP API": ("read", "ask", "off", "undo", "pair", "profile"),
-    "The servers of an MCP client": ("origin", "allow_in_client"),
-    "A database": ("database", *CONNECTOR_OPTIONS["database"]),
-    "A Kubernetes cluster": ("kubernetes", *CONNECTOR_OPTIONS["kubernetes"]),
+
+
+def _connector_flags(connector: str) -> str:
+    return " ".join(f"--{name.replace('_', '-')}" for name in (connector, *CONNECTOR_OPTIONS[connector]))
+
+
+SECTIONS: Final = {
+    "A database": _connector_flags("database"),
+    "The servers of an MCP client": "--from --allow-in-client",
+    "An MCP server that Remit starts (-- COMMAND)": "--env --trust-folder",
+    "A hosted MCP server or an HTTP API": "--url --bearer-env --header-env --query-env",
+    "Only a hosted MCP server": "--sign-in --client-id --client-secret-env --scope --issuer --redirect-url",
+    "Only an HTTP API": "--openapi --operation --basic-env --unchecked-body",
+    "The tools of an MCP server or an HTTP API": "--read --ask --off --undo --pair --profile",
+    "A Kubernetes cluster": _connector_flags("kubernetes"),
+    "A system that Remit ships": "--set",
 }
-
-
-class WrapCommand(TyperCommand):
-    """An option that no section names applies to every kind of system."""
-
-    def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
-        headings = {name: heading for heading, names in _SECTIONS.items() for name in names}
-        rows: dict[str, list[tuple[str, str]]] = {heading: [] for heading in (_ARGUMENTS, _GENERAL, *_SECTIONS)}
-        for parameter in self.get_params(ctx):
-            default = _ARGUMENTS if parameter.param_type_name == "argument" else _GENERAL
-            if record := parameter.get_help_record(ctx):
-                rows[headings.get(parameter.name or "", default)].append(record)
-        for heading, records in rows.items():
-            with formatter.section(heading):
-                formatter.write_dl(records)
+"""An option that no section names applies to every kind of system."""

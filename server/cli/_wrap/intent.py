@@ -33,6 +33,13 @@ _COUNTED_FROM: Final = (
 )
 intent = new_command_group("Create, validate and test your own intents.")
 NameArgument = Annotated[str, typer.Argument(help="Name of the intent. Agents get the tool propose_NAME.")]
+_EFFECTS: Final = {
+    "compensable": "Remit rolls this step back if the command fails before its point of no return.",
+    "compensation": "The write that rolls a step back.",
+    "pivot": "The point of no return. Once this step has succeeded, Remit rolls nothing back by itself.",
+    "retryable": "Remit retries this step if it fails, and does not roll it back.",
+    "irreversible": "This step cannot be taken back, like a message that was sent.",
+}
 
 
 def register(app: typer.Typer) -> None:
@@ -45,8 +52,10 @@ def new(
     name: NameArgument,
     python: Annotated[bool, typer.Option("--python", help="Write Python instead of TOML.")] = False,
     url: Annotated[str | None, typer.Option(help="Base URL of a test instance of the HTTP API.")] = None,
-    mcp: Annotated[str | None, typer.Option(metavar="COMMAND|URL", help="MCP server to read the tools of.")] = None,
-    tool: Annotated[list[str] | None, typer.Option(help="Tool to make a step of. Repeatable.")] = None,
+    mcp: Annotated[
+        str | None, typer.Option(metavar="COMMAND|URL", help="The MCP server whose tools become the steps.")
+    ] = None,
+    tool: Annotated[list[str] | None, typer.Option(help="A tool that becomes a step. Repeatable.")] = None,
     env: Annotated[list[str] | None, typer.Option(help="Variable that the MCP command needs. Repeatable.")] = None,
     bearer_env: Annotated[str | None, typer.Option(help="Variable with a bearer token for the MCP URL.")] = None,
     out: Annotated[Path | None, typer.Option(help="File to write (default: in the home's intents folder).")] = None,
@@ -90,7 +99,8 @@ def check(
     home: HomeOption = None,
     as_json: JsonOption = False,
     arguments: Annotated[
-        str | None, typer.Option(metavar="JSON|FILE", help="Try the reads of one intent or SERVER.TOOL with these.")
+        str | None,
+        typer.Option(metavar="JSON|FILE", help="Try the reads of one intent or SERVER.TOOL with these arguments."),
     ] = None,
     place: Annotated[
         str | None, typer.Option(help="With --arguments: the place to read, if there are several.")
@@ -117,6 +127,7 @@ def check(
         else:
             shown += [text_line(f"error: {each['error']['message'].rstrip('.')}. {each['error']['fix']}", "red")]
         shown += [text_line("")]
+    shown += _effect_legend(described)
     valid = all(each["valid"] for each in described)
     added = _added_steps(home) if valid and not targets else []
     for step in added:
@@ -125,6 +136,13 @@ def check(
     document = {"valid": valid, "intents": described, **({"added_steps": added} if added else {})}
     Output(as_json).show(document, *shown[:-1])
     return ExitCode.OK if valid else ExitCode.FAILED
+
+
+def _effect_legend(described: list[dict[str, Any]]) -> list[RenderableType]:
+    """Explain the effects that the tables name. They are the values of `effect` in an intent's file."""
+    named = {step["effect"] for each in described for step in each.get("steps", ())}
+    lines = [text_line(f"{effect}: {meaning}", "dim") for effect, meaning in _EFFECTS.items() if effect in named]
+    return [*lines, text_line("")] if lines else []
 
 
 def _added_steps(home: Path | None) -> list[dict[str, Any]]:
@@ -169,14 +187,24 @@ def _given_arguments(option: str) -> dict[str, Any]:
 @intent.command("test")
 def run_test(
     name: NameArgument,
-    place: Annotated[str | None, typer.Option(help="Required: the test system, [intent.NAME.PLACE].")] = None,
+    place: Annotated[
+        str | None, typer.Option(help="The test system: the PLACE of [intent.NAME.PLACE] in remit.toml. Required.")
+    ] = None,
     arguments: Annotated[
         str | None, typer.Option(metavar="JSON|FILE", help="The arguments. {id} is unique in each scenario.")
     ] = None,
-    setup: Annotated[str | None, typer.Option(help="Command that prepares a scenario and prints arguments.")] = None,
-    count: Annotated[str | None, typer.Option(help="Command that prints the system's own counts as JSON.")] = None,
-    only: Annotated[list[str] | None, typer.Option(help="Run this step, fault or STEP:FAULT. Repeatable.")] = None,
-    skip: Annotated[list[str] | None, typer.Option(help="Omit this step, fault or STEP:FAULT. Repeatable.")] = None,
+    setup: Annotated[
+        str | None, typer.Option(help="Command that prepares a scenario and prints arguments.", metavar="COMMAND")
+    ] = None,
+    count: Annotated[
+        str | None, typer.Option(help="Command that prints the system's own counts as JSON.", metavar="COMMAND")
+    ] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(help="Run this step, fault or STEP:FAULT. Repeatable.", metavar="STEP")
+    ] = None,
+    skip: Annotated[
+        list[str] | None, typer.Option(help="Omit this step, fault or STEP:FAULT. Repeatable.", metavar="STEP")
+    ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> int:

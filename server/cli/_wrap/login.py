@@ -7,6 +7,7 @@ from pathlib import Path
 
 from _remit.error_codes import ErrorCode
 from server._clients.profiles import other_clients_hint
+from server.cli._next_steps import connected_clients
 from server.cli._questions import confirm
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
@@ -34,14 +35,13 @@ def offer_start_at_login(home: Path | None, output: Output, *, yes: bool) -> boo
 
 def print_next_step(home: Path | None) -> None:
     """The lines are not wrapped, so that the command can be copied."""
-    from server.cli._run.up_protection import moved_clients
     from server.cli._wrap.draft import existing_config
     from server.configuration.loader import existing_home
 
     config = existing_config(existing_home(home))
     if config and config.settings.team.is_shared:
         print(with_home("\nNext, run `remit up`. If Remit is running, that loads the change.", home))
-    elif config and moved_clients(config):
+    elif config and connected_clients(config):
         print(with_home("\nNext, run `remit up`, and then restart the client.", home))
     else:
         print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))

@@ -14,13 +14,15 @@ from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError, load_config
 
 ClientIdOption = Annotated[str | None, typer.Option(help="OAuth client to sign in with (default: register one).")]
-ClientSecretOption = Annotated[str | None, typer.Option(metavar="VAR", help="Variable with that client's secret.")]
+ClientSecretOption = Annotated[
+    str | None, typer.Option(metavar="VAR", help="Environment variable that holds the OAuth client's secret.")
+]
 ScopeOption = Annotated[
     list[str] | None, typer.Option(help="OAuth scope to request instead of those that the server lists. Repeatable.")
 ]
-IssuerOption = Annotated[str | None, typer.Option(metavar="URL", help="Name that the OAuth server may give itself.")]
+IssuerOption = Annotated[str | None, typer.Option(metavar="URL", help="Accept this URL as the OAuth server's issuer.")]
 RedirectOption = Annotated[
-    str | None, typer.Option(metavar="URL", help="Local URL that the client is registered with.")
+    str | None, typer.Option(metavar="URL", help="The local redirect URL that is registered for the OAuth client.")
 ]
 
 

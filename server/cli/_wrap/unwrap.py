@@ -30,7 +30,8 @@ def register(app: typer.Typer) -> None:
 
 def unwrap(
     name: Annotated[
-        list[str] | None, typer.Argument(metavar="[NAME]...", help="Wrapped servers, or their original entries.")
+        list[str] | None,
+        typer.Argument(metavar="NAME", help="Names of wrapped servers, or the names that they had in the client."),
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     operator: OperatorOption = None,

@@ -15,7 +15,7 @@ import typer
 from _remit.error_codes import ErrorCode
 from server.cli._setup.first_operator import FirstOperatorOption, choose_first_operator
 from server.cli._setup.new_home import home_for_wrap
-from server.cli._wrap.help import CONNECTOR_OPTIONS, WrapCommand
+from server.cli._wrap.help import CONNECTOR_OPTIONS, SECTIONS
 from server.cli._wrap.sign_in import (
     ClientIdOption,
     ClientSecretOption,
@@ -25,6 +25,7 @@ from server.cli._wrap.sign_in import (
     earlier_scope,
     sign_in_options,
 )
+from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
 from server.configuration.loader import Config, existing_home
@@ -39,11 +40,20 @@ if TYPE_CHECKING:
 
 Words = list[str] | None
 _OperationOption = Annotated[
-    Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
+    Words,
+    typer.Option(
+        metavar="PATTERN", help="Wrap these operations: an operation ID, 'METHOD /path' or tag:NAME. Repeatable."
+    ),
 ]
-_EnvOption = Annotated[Words, typer.Option(metavar="VAR[=VALUE]", help="Variable that the command needs. Repeatable.")]
+_EnvOption = Annotated[
+    Words, typer.Option(metavar="VAR[=VALUE]", help="Environment variable that the server needs. Repeatable.")
+]
 _QueryEnvOption = Annotated[
-    Words, typer.Option(metavar="PARAMETER=VAR", help="Secret query parameter of every request. Repeatable.")
+    Words,
+    typer.Option(
+        metavar="PARAMETER=VAR",
+        help="Add this query parameter to every request, with the secret in this environment variable. Repeatable.",
+    ),
 ]
 _TrustFolderOption = Annotated[
     bool, typer.Option("--trust-folder", help="Let the server use a folder that contains the home.")
@@ -52,118 +62,140 @@ _UncheckedBodyOption = Annotated[
     Words, typer.Option(metavar="TOOL", help="Leave the validation of this request body to the API. Repeatable.")
 ]
 _UndoOption = Annotated[
-    Words, typer.Option(metavar="TOOL", help="Confirm the guess at how to undo this tool. Repeatable.")
+    Words, typer.Option(metavar="TOOL", help="Accept the undo that Remit suggests for this tool. Repeatable.")
 ]
 _PairOption = Annotated[
-    Words, typer.Option(metavar="TOOL", help="Pair this write with a read even if that ends its rules. Repeatable.")
+    Words,
+    typer.Option(
+        metavar="TOOL",
+        help="Pair this write with a read, even if the tool's approval rules then stop applying. Repeatable.",
+    ),
 ]
 _ProfileOption = Annotated[
     bool | None,
-    typer.Option("--profile/--no-profile", help="Add or remove the diffs, recovery and undo of a known server."),
+    typer.Option(
+        "--profile/--no-profile",
+        help="Use Remit's built-in diffs, recovery and undo for a server that it knows, or stop using them.",
+    ),
 ]
 _AllowOption = Annotated[
     bool | None,
     typer.Option(
         "--allow-in-client/--no-allow-in-client",
-        help="With --from: let the client call Remit's tools without its own prompt. --yes does not imply this.",
+        help="Let the client call Remit's tools without its own prompt. --yes does not imply this.",
     ),
 ]
 _FromOption = Annotated[
     str | None,
-    typer.Option("--from", metavar="CLIENT|FILE", help="Move all servers of an MCP client, or those that you name."),
+    typer.Option(
+        "--from",
+        metavar="CLIENT|FILE",
+        help="Move this MCP client's servers behind Remit: all of them, or those that you name.",
+    ),
 ]
 
 _DatabaseOption = Annotated[
     str | None,
-    typer.Option(metavar="URL_OR_FILE", help="A PostgreSQL, MySQL or MariaDB owner's URL, or a SQLite file."),
+    typer.Option(
+        metavar="URL_OR_FILE",
+        help="Wrap this database: a PostgreSQL, MySQL or MariaDB URL with the login of the tables' owner, "
+        "or a SQLite file.",
+    ),
 ]
 _LeaveOutOption = Annotated[
-    Words, typer.Option(metavar="NAME", help="With --database: a schema, table or TABLE.COLUMN to hide. Repeatable.")
+    Words, typer.Option(metavar="NAME", help="Hide this schema, table or TABLE.COLUMN from agents. Repeatable.")
 ]
 _IncludeOption = Annotated[
-    Words, typer.Option(metavar="NAME", help="With --database: show something that is left out. Repeatable.")
+    Words, typer.Option(metavar="NAME", help="Show a schema, table or column that is left out. Repeatable.")
 ]
 _OnlyOption = Annotated[
     Words,
-    typer.Option(metavar="NAME", help="With --database: an allow list of tables and TABLE.COLUMN. Repeatable."),
+    typer.Option(metavar="NAME", help="Show agents only this table or TABLE.COLUMN. Repeatable."),
 ]
-_AllTablesOption = Annotated[bool, typer.Option("--all-tables", help="With --database: lift an earlier --only.")]
+_AllTablesOption = Annotated[
+    bool, typer.Option("--all-tables", help="Remove the limit that an earlier --only has set.")
+]
 _FollowMigrationsOption = Annotated[
     bool | None,
     typer.Option(
         "--follow-migrations/--no-follow-migrations",
-        help="With --database: give agents new tables and columns without another setup. On unless declined.",
+        help="Give agents new tables and columns without another setup. This is on unless you turn it off.",
     ),
 ]
 _MaskOption = Annotated[
-    Words, typer.Option(metavar="COLUMN", help="With --database: give agents a pseudonym of TABLE.COLUMN. Repeatable.")
+    Words,
+    typer.Option(
+        metavar="COLUMN", help="Give agents pseudonyms instead of the values of this TABLE.COLUMN. Repeatable."
+    ),
 ]
 _ReaderOption = Annotated[
     str | None,
     typer.Option(
-        metavar="LOGIN[=VAR]", help="With --database: an existing login for reads, and its password's variable."
+        metavar="LOGIN[=VAR]",
+        help="Use this existing login for reads. VAR is the environment variable with its password.",
     ),
 ]
 _WriterOption = Annotated[
-    str | None, typer.Option(metavar="LOGIN[=VAR]", help="With --database: an existing login for approved writes.")
+    str | None, typer.Option(metavar="LOGIN[=VAR]", help="Use this existing login for approved writes.")
 ]
 _PrintSqlOption = Annotated[
-    bool, typer.Option("--print-sql", help="With --database: print the setup's SQL for an administrator to run.")
+    bool, typer.Option("--print-sql", help="Print the setup's SQL, for an administrator to run.")
 ]
 _AllRowsOption = Annotated[
     bool | None,
     typer.Option(
         "--all-rows/--no-all-rows",
-        help="With --database: add or drop policies that lift row security for Remit. --yes does not imply this.",
+        help="Add or drop policies that exempt Remit's logins from row-level security. --yes does not imply this.",
     ),
 ]
 _SettingOption = Annotated[
     Words,
-    typer.Option(metavar="NAME=VALUE", help="With --database: a setting that row security policies read. Repeatable."),
+    typer.Option(metavar="NAME=VALUE", help="Set a value that your row-level security policies read. Repeatable."),
 ]
 _SubscribersHaveOption = Annotated[
     str | None,
-    typer.Option(metavar="SCHEMA", help="With --database: confirm that logical replicas have Remit's marker table."),
+    typer.Option(metavar="SCHEMA", help="Confirm that the logical replicas have Remit's marker table in this schema."),
 ]
 _ReadOnlyOption = Annotated[
-    bool, typer.Option("--read-only", help="With --database: offer only reads, and create no writer. Takes a replica.")
+    bool,
+    typer.Option(
+        "--read-only", help="Offer only reads, and create no login for writes. The database may be a replica."
+    ),
 ]
 _ReadUrlOption = Annotated[
-    str | None, typer.Option(metavar="URL", help="With --database: a replica for agents' queries. It needs no login.")
+    str | None, typer.Option(metavar="URL", help="Send agents' queries to this replica. The URL needs no login.")
 ]
-_NoReadUrlOption = Annotated[
-    bool, typer.Option("--no-read-url", help="With --database: send agents' queries to the primary again.")
-]
+_NoReadUrlOption = Annotated[bool, typer.Option("--no-read-url", help="Send agents' queries to the primary again.")]
 _KubernetesOption = Annotated[
     bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
 ]
 _KubeconfigOption = Annotated[
-    str | None, typer.Option(metavar="FILE", help="With --kubernetes: the file to read instead of the usual one.")
+    str | None, typer.Option(metavar="FILE", help="Read this kubeconfig instead of the usual one.")
 ]
 _ContextOption = Annotated[
-    str | None, typer.Option(metavar="NAME", help="With --kubernetes: the context to copy instead of the current one.")
+    str | None, typer.Option(metavar="NAME", help="Copy this context instead of the current one.")
 ]
 _NamespaceOption = Annotated[
     Words,
-    typer.Option(metavar="NAME", help="With --kubernetes: a namespace that agents may use, or '*'. Repeatable."),
+    typer.Option(metavar="NAME", help="A namespace that agents may use, or '*' for all. Repeatable."),
 ]
 _ClusterWideOption = Annotated[
     bool | None,
-    typer.Option("--cluster-wide/--no-cluster-wide", help="With --kubernetes: allow objects that have no namespace."),
+    typer.Option("--cluster-wide/--no-cluster-wide", help="Allow objects that have no namespace."),
 ]
 _SetOption = Annotated[
     Words,
     typer.Option(
         "--set",
         metavar="KEY=VALUE",
-        help="An answer to the setup's questions. For a secret, KEY_env=VAR or KEY_file=PATH. Repeatable.",
+        help="Answer one of the setup's questions. For a secret, write KEY_env=VAR or KEY_file=PATH. Repeatable.",
     ),
 ]
 
 
 def register(app: typer.Typer) -> None:
     """Add this command."""
-    app.command("wrap", cls=WrapCommand)(wrap)
+    app.command("wrap", cls=with_sections(SECTIONS))(wrap)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -197,12 +229,23 @@ def wrap(
     name: Annotated[str, typer.Argument(help="Name of the server. Agents get propose_NAME_* and query_NAME_*.")] = "",
     command: Annotated[Words, typer.Argument(help="After --, the command that starts a stdio MCP server.")] = None,
     url: Annotated[str | None, typer.Option(help="URL of a hosted MCP server, or with --openapi of the API.")] = None,
-    openapi: Annotated[str | None, typer.Option(metavar="FILE_OR_URL", help="Description of an HTTP API.")] = None,
+    openapi: Annotated[
+        str | None, typer.Option(metavar="FILE_OR_URL", help="Wrap the HTTP API that this OpenAPI document describes.")
+    ] = None,
     operation: _OperationOption = None,
     env: _EnvOption = None,
-    bearer_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with a bearer token.")] = None,
-    basic_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with an API's USER:PASSWORD.")] = None,
-    header_env: Annotated[Words, typer.Option(metavar="HEADER=VAR", help="Secret header. Repeatable.")] = None,
+    bearer_env: Annotated[
+        str | None, typer.Option(metavar="VAR", help="Environment variable that holds a bearer token.")
+    ] = None,
+    basic_env: Annotated[
+        str | None, typer.Option(metavar="VAR", help="Environment variable that holds the API's USER:PASSWORD.")
+    ] = None,
+    header_env: Annotated[
+        Words,
+        typer.Option(
+            metavar="HEADER=VAR", help="Send this header, with the secret in this environment variable. Repeatable."
+        ),
+    ] = None,
     query_env: _QueryEnvOption = None,
     sign_in: Annotated[bool, typer.Option("--sign-in", help="Sign in even if the tool list is public.")] = False,
     client_id: ClientIdOption = None,
@@ -213,7 +256,7 @@ def wrap(
     read: Annotated[Words, typer.Option(metavar="TOOL", help="Run this tool without approval. Repeatable.")] = None,
     ask: Annotated[Words, typer.Option(metavar="TOOL", help="Ask for approval of this tool. Repeatable.")] = None,
     off: Annotated[Words, typer.Option(metavar="TOOL", help="Hide this tool. Repeatable.")] = None,
-    yes: Annotated[bool, typer.Option("--yes", "-y", help="Take the safe suggestions without asking.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Accept Remit's safe suggestions without asking.")] = False,
     trust_folder: _TrustFolderOption = False,
     unchecked_body: _UncheckedBodyOption = None,
     undo: _UndoOption = None,
@@ -249,16 +292,18 @@ def wrap(
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
-    Reads pass through, and writes need approval. Each write is paired with a read of its object, for a diff and undo.
+    Agents can then read at once, and each write waits for approval. Where it can, Remit pairs a write with a read of
+    the same object, to show a diff and offer an undo. This command creates a home if there is none.
 
-    This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
-    such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
+    For an MCP server or an API, it lists the tools and writes one file that you can edit. TOOL can be a pattern such
+    as 'delete_*'. New and changed tools stay off until you review them, by running `remit wrap NAME` again.
+
+    --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file, and replaces the
+    servers in that client's configuration with Remit. Tools that the client denies stay off, and tools for which it
+    prompts need approval.
 
     The names cloudflare, github, google, indexnow, mail, webhook and wechat, without a command or URL, enable a system
-    that Remit ships. It asks for the credentials, and tests them without writing.
-
-    --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
-    entries. Tools that the client denies stay off, and those for which it prompts need approval.
+    that Remit ships. Remit asks for its credentials, and tests them without writing.
     """
     home = home_for_wrap(home, Output(as_json))
     given = SimpleNamespace(**locals())

@@ -17,18 +17,26 @@ from server.exits import CommandFailed, ExitCode
 
 UrlOption = Annotated[
     str | None,
-    typer.Option("--url", metavar="URL", help="Share this server with a team, at the HTTPS URL of your proxy. Saved."),
+    typer.Option(
+        "--url",
+        metavar="URL",
+        help="Share this server with a team, at the HTTPS URL of your reverse proxy. The URL is saved.",
+    ),
 ]
 ListenOption = Annotated[
     str | None,
     typer.Option(
-        "--listen", metavar="[IP:]PORT", help="Where the proxy reaches Remit (default: 127.0.0.1:8780). Saved."
+        "--listen",
+        metavar="[IP:]PORT",
+        help="The address to which your proxy forwards requests. It is saved. Default: 127.0.0.1:8780.",
     ),
 ]
 SlackOption = Annotated[
     str | None,
     typer.Option(
-        "--slack", metavar="FILE", help="Send alerts to the Slack webhook in this file, or - to paste it. Saved."
+        "--slack",
+        metavar="FILE",
+        help="Send alerts to the Slack webhook whose URL is in this file. Use - to paste the URL. It is saved.",
     ),
 ]
 

@@ -1,0 +1,1 @@
+"""Describes the commands' arguments and options, for `--help` and for the reference. Only help loads it."""
