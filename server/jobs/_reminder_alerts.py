@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 from execution.catalog import Catalog
@@ -12,7 +11,7 @@ from execution.store.connection import Connection
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import Settings
 from server.installation import Installation
-from server.jobs import schedule
+from server.jobs import _expiry_alerts, schedule
 from server.jobs._reminders import (
     ACCESS_ENDING,
     EXPIRED,
@@ -44,12 +43,20 @@ async def reminder_alerts(installation: Installation, now_ms: int, channel: str 
     catalog = installation.catalog
     state_name = f"reminders for {channel}"
 
-    def is_recorded(conn: Connection) -> bool:
-        return set(map(_key, load_reminders(settings, catalog, now_ms, conn))) == _announced(conn, state_name)
+    def has_news(conn: Connection) -> bool:
+        if set(map(_key, load_reminders(settings, catalog, now_ms, conn))) != _announced(conn, state_name):
+            return True
+        return _expiry_alerts.has_due_reminder(settings, channel, now_ms, conn)
 
-    if await store.read(is_recorded):
+    def claim_news(conn: Connection) -> list[Alert]:
+        alerts = _claim_alerts(settings, catalog, state_name, now_ms, conn)
+        if expiring := _expiry_alerts.claim_reminder(settings, channel, now_ms, conn):
+            alerts.append(expiring)
+        return alerts
+
+    if not await store.read(has_news):
         return []
-    return await store.transact(partial(_claim_alerts, settings, catalog, state_name, now_ms), locks=schedule.LOCKS)
+    return await store.transact(claim_news, locks=schedule.LOCKS)
 
 
 def _key(reminder: Reminder) -> str:

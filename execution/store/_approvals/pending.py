@@ -287,15 +287,14 @@ def expired_roots(conn: Connection, tenant: str, since_ms: int, limit: int) -> l
     )
     has_expired = C.ending == "approval_expired"
     ended = _ENDED.c
-    expired: list[str] = []
+    queries = []
     for state in (State.FAILED, State.COMPENSATED):
         newest = select(ended.command_id).where(
             ended.parent_id.is_(None), ended.tenant == tenant, ended.state == state.value
         )
         is_new = C.command_id.in_(newest.order_by(ended.created_at_ms.desc()).limit(limit))
-        query = select(C.command_id).where(is_new, C.completed_at_ms > since_ms, has_expired, ~is_repeated)
-        expired += conn.scalars(query.order_by(C.command_id))
-    return expired
+        queries.append(select(C.command_id).where(is_new, C.completed_at_ms > since_ms, has_expired, ~is_repeated))
+    return sorted(conn.scalars(union_all(*queries)))
 
 
 def unauthorized_roots(conn: Connection, tenant: str, limit: int) -> list[str]:

@@ -117,7 +117,7 @@ class ServerNotices:
             return
         self._reminded_ms = now_ms
         for alert in await reminder_alerts(self._at, now_ms, "desktop"):
-            page = alert.pages[0][1:] if alert.pages else ()
+            page = alert.pages[0][1:] if len(alert.pages) == 1 else ()
             self._notify(alert.summary, "\n".join((alert.changes or alert.lines)[:TITLES_SHOWN]), *page)
 
     def _notify(self, title: str, text: str, *page: str) -> None:
