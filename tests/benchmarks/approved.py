@@ -2,6 +2,9 @@
 
 A caller proposes a note, has it approved at once, and waits for the result. Both systems take turns, and the median
 round is reported. BENCH_JOURNALS=postgresql selects one journal.
+
+Each load is measured in two ways. "The write alone" leaves out the approver's page, which only Remit has, and neither
+system polls for the approval. "With the page" includes it, and DBOS polls every few milliseconds on SQLite.
 """
 
 import asyncio
@@ -10,8 +13,10 @@ import os
 import statistics
 import sys
 import time
+from collections.abc import Callable
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from unittest.mock import patch
 
 import httpx2
@@ -37,7 +42,7 @@ WAIT_S = 20
 
 @dataclass(frozen=True)
 class Load:
-    """On SQLite, DBOS polls for each awaited approval. Its default of a second would decide the comparison."""
+    """`dbos_poll_s` applies when DBOS is not woken. Its default of a second would then decide the comparison."""
 
     callers: int
     writes: int
@@ -53,6 +58,43 @@ class Round:
     median_ms: float
     cpu_ms: float
     round_trips: float
+
+
+@dataclass(frozen=True)
+class Writer:
+    """The stages of a write. Each is an async function of what the one before returned."""
+
+    propose: Callable
+    load_page: Callable
+    finish: Callable
+
+    async def __call__(self, note_id):
+        await self.finish(await self.load_page(await self.propose(note_id)))
+
+
+class Meter:
+    """Adds up what one system uses. The CPU time includes this process, because Remit's approver runs here."""
+
+    def __init__(self, pids, proxy):
+        self._pids = pids
+        self._proxy = proxy
+        self._totals = [0, 0, 0]
+
+    @contextmanager
+    def running(self):
+        before = self._counters()
+        yield
+        changes = zip(self._totals, before, self._counters(), strict=True)
+        self._totals = [total + end - start for total, start, end in changes]
+
+    def round(self, seconds):
+        """Return the cost of each write, given how long each took."""
+        wall_s, used_s, round_trips = (total / len(seconds) for total in self._totals)
+        return Round(1 / wall_s, statistics.median(seconds) * 1000, used_s * 1000, round_trips)
+
+    def _counters(self):
+        round_trips = self._proxy.round_trips if self._proxy else 0
+        return time.perf_counter(), cpu_s(self._pids) + time.process_time(), round_trips
 
 
 class Remit:
@@ -74,15 +116,20 @@ class Remit:
         connection = self._home.connect("--intent", "note", "--open", max(load.callers for load in LOADS))
         async with connection as agent, open_installation(load_config(self._home.path)) as at:
 
-            async def write(note_id):
+            async def propose(note_id):
                 status = await agent("propose_note", note_id=note_id, wait_seconds=WAIT_S)
-                status = await wait_for_state(agent, status, "AWAITING_APPROVAL")
-                shown = await approvals.load_pending_approval(at, status["command_id"])
+                return await wait_for_state(agent, status, "AWAITING_APPROVAL")
+
+            async def load_page(status):
+                return status, await approvals.load_pending_approval(at, status["command_id"])
+
+            async def finish(loaded):
+                status, shown = loaded
                 signature = approvals.sign_with_local_key(shown, self._key)
                 await approvals.approve(at, shown, shown.approval.content_hash, self._key.name, signature)
                 await wait_for_state(agent, status, "SUCCESS")
 
-            yield write
+            yield Writer(propose, load_page, finish)
 
 
 async def wait_for_state(agent, status, state):
@@ -95,9 +142,11 @@ async def wait_for_state(agent, status, state):
 class Dbos:
     name = "DBOS"
 
-    def __init__(self, folder, api, stack, database, poll_s):
+    def __init__(self, folder, api, stack, database, poll_s=None):
         self._port = free_port()
-        command = [peers_python(), SCRIPTS / "dbos_approval.py", database, api.url, self._port, poll_s]
+        command = [peers_python(), SCRIPTS / "dbos_approval.py", database, api.url, self._port]
+        if poll_s is not None:
+            command.append(poll_s)
         server = stack.enter_context(running(command, folder / "dbos"))
         server.wait_for(lambda: governed.is_listening(self._port))
         self.pids = [server.pid]
@@ -107,12 +156,18 @@ class Dbos:
         approver = httpx2.AsyncClient(base_url=f"http://127.0.0.1:{self._port}", trust_env=False, timeout=60)
         async with approver, governed.connected(self._port, "none") as agent:
 
-            async def write(note_id):
+            async def propose(note_id):
                 await agent("propose", note_id=note_id)
+                return note_id
+
+            async def has_no_page(note_id):
+                return note_id
+
+            async def finish(note_id):
                 (await approver.post(f"/approve/{note_id}")).raise_for_status()
                 assert await agent("result", note_id=note_id) == {"id": note_id}
 
-            yield write
+            yield Writer(propose, has_no_page, finish)
 
 
 @contextmanager
@@ -154,28 +209,37 @@ def on_postgresql(folder):
 
 
 def compare(folder, dbos_database, proxies):
+    note_ids = (f"note-{number}" for number in itertools.count())
     with governed.notes_api() as api, ExitStack() as stack:
         remit = Remit(folder, api, stack)
-        for load in LOADS:
+
+        def rounds_beside_dbos(measure, load, poll_s=None):
             with ExitStack() as peer:
-                dbos = Dbos(folder, api, peer, dbos_database, load.dbos_poll_s)
-                ours, theirs = asyncio.run(take_turns(remit, dbos, load, proxies))
-            print(f" {load.callers} at once")
-            print_ratio(dbos.name, print_median(remit.name, ours) / print_median(dbos.name, theirs))
-        expected = 2 * sum(WARM_UP + ROUNDS * load.writes for load in LOADS)
+                dbos = Dbos(folder, api, peer, dbos_database, poll_s)
+                return asyncio.run(take_turns(remit, dbos, measure, load, note_ids, proxies))
+
+        for load in LOADS:
+            ours, theirs = rounds_beside_dbos(measure_apart, load)
+            print(f" {load.callers} at once, the write alone")
+            print_comparison([write for write, _ in ours], [write for write, _ in theirs])
+            print_median("Page", [page for _, page in ours])
+            print(f" {load.callers} at once, with the page")
+            print_comparison(*rounds_beside_dbos(measure_whole, load, load.dbos_poll_s))
+        systems_and_ways = 4
+        expected = systems_and_ways * sum(WARM_UP + ROUNDS * load.writes for load in LOADS)
         assert list(api.writes.values()) == [1] * expected, "a note is missing, or was written twice"
 
 
-async def take_turns(remit, dbos, load, proxies):
-    note_ids = (f"note-{load.callers}-{number}" for number in itertools.count())
+async def take_turns(remit, dbos, measure, load, note_ids, proxies):
     rounds = {remit: [], dbos: []}
     async with remit.writer() as ours, dbos.writer() as theirs:
         for write in (ours, theirs):
             await write_all(write, itertools.islice(note_ids, WARM_UP), load.callers)
         for _ in range(ROUNDS):
             for system, write in ((remit, ours), (dbos, theirs)):
-                work = write_all(write, itertools.islice(note_ids, load.writes), load.callers)
-                rounds[system].append(await measure(work, system.pids, proxies.get(system.name)))
+                new_meter = partial(Meter, system.pids, proxies.get(system.name))
+                notes = itertools.islice(note_ids, load.writes)
+                rounds[system].append(await measure(write, notes, load.callers, new_meter))
     return rounds.values()
 
 
@@ -194,16 +258,43 @@ async def write_all(write, note_ids, callers):
     return seconds
 
 
-async def measure(work, pids, proxy):
-    """The CPU time includes this process, because Remit's approver runs here."""
+async def measure_whole(writer, note_ids, callers, new_meter):
+    meter = new_meter()
+    with meter.running():
+        seconds = await write_all(writer, note_ids, callers)
+    return meter.round(seconds)
 
-    def counters():
-        return time.perf_counter(), cpu_s(pids) + time.process_time(), proxy.round_trips if proxy else 0
 
-    before = counters()
-    seconds = await work
-    wall_s, used_s, round_trips = ((end - start) / len(seconds) for start, end in zip(before, counters(), strict=True))
-    return Round(1 / wall_s, statistics.median(seconds) * 1000, used_s * 1000, round_trips)
+async def measure_apart(writer, note_ids, callers, new_meter):
+    """Return the rounds of the write and of the page. The callers go through each stage together, so none overlap."""
+    writes = new_meter()
+    pages = new_meter()
+    write_seconds = []
+    page_seconds = []
+    async with asyncio.timeout(ROUND_MAX_S):
+        while wave := list(itertools.islice(note_ids, callers)):
+            proposals, proposing = await run_stage(writer.propose, wave, writes)
+            loaded, loading = await run_stage(writer.load_page, proposals, pages)
+            _, finishing = await run_stage(writer.finish, loaded, writes)
+            write_seconds += map(sum, zip(proposing, finishing, strict=True))
+            page_seconds += loading
+    return writes.round(write_seconds), pages.round(page_seconds)
+
+
+async def run_stage(stage, inputs, meter):
+    """Run the stage for all inputs at once. Return their results, and the seconds that each took."""
+
+    async def timed(given):
+        began = time.perf_counter()
+        return await stage(given), time.perf_counter() - began
+
+    with meter.running():
+        done = await asyncio.gather(*map(timed, inputs))
+    return zip(*done, strict=True)
+
+
+def print_comparison(ours, theirs):
+    print_ratio(Dbos.name, print_median(Remit.name, ours) / print_median(Dbos.name, theirs))
 
 
 def print_median(name, rounds):

@@ -9,6 +9,7 @@ import resource
 import statistics
 import subprocess
 import sys
+import tomllib
 from contextlib import ExitStack
 
 from server.exits import ExitCode
@@ -16,12 +17,13 @@ from tests.benchmarks import governed
 from tests.benchmarks.approved import running
 from tests.benchmarks.baselines import Unavailable, output_of, print_ratio
 from tests.repo.tree import PRODUCT, ROOT
+from tests.support.services import free_port
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 COMMIT = "0da69a13"
 RELEASE = "0.8.0"
 CURRENT = "Remit"
-CLI_ROUNDS = 7
+CLI_ROUNDS = 5
 RATIO_MAX = 0.8
 
 
@@ -36,45 +38,75 @@ def environments(folder):
     return {version: inherited | {"PYTHONPATH": path} for version, path in paths.items()}
 
 
-class ServedHome(governed.NotesHome):
-    """One version's home under `remit serve`, with a proposal that awaits approval."""
+class ServedHome:
+    """One version's home, with a proposal that awaits approval. Subclasses set it up and make the proposal."""
 
-    def __init__(self, folder, environment, api, stack):
-        folder.mkdir()
+    def __init__(self, folder, environment, stack):
+        folder.mkdir(parents=True)
+        self.path = folder / "home"
         self._environment = environment
         self._token = folder / "token"
-        super().__init__(folder / "home", api.url, governed.CALLS)
-        self._token.touch(mode=0o600)
-        self._token.write_text(self.run("token", "issue", "--agent", "writer", "--intent", "note"))
-        server = stack.enter_context(running(self.command("serve", "--http"), folder / "serve", env=environment))
-        server.wait_for(lambda: governed.is_listening(self.port))
-        self._command_id = self._call("propose_note", note_id="first", wait_seconds=20)["command_id"]
-
-    def command(self, *words):
-        return [sys.executable, "-P", "-m", "remit", *map(str, words), "--home", str(self.path)]
+        intent = self.set_up()
+        self.run("token", "issue", "--agent", "writer", "--intent", intent, "--out", self._token)
+        port = tomllib.loads((self.path / "remit.toml").read_text())["http"]["port"]
+        server = stack.enter_context(running(self._command("serve", "--http"), folder / "serve", env=environment))
+        server.wait_for(lambda: governed.is_listening(port))
+        self._command_id = self.propose()["command_id"]
 
     def run(self, *words):
-        return output_of(*self.command(*words), input=b"", env=self._environment).decode()
+        return output_of(*self._command(*words), input=b"", env=self._environment).decode()
+
+    def call_tool(self, tool, /, **arguments):
+        return json.loads(self.run("call", tool, json.dumps(arguments), "--token-file", self._token, "--json"))
 
     def status(self):
-        done = subprocess.run(self.command("status", self._command_id), env=self._environment, capture_output=True)
+        done = subprocess.run(self._command("status", self._command_id), env=self._environment, capture_output=True)
         assert done.returncode == ExitCode.APPROVAL, done.stderr
 
     def call(self):
-        assert self._call("query_command_status", command_id=self._command_id)["state"] == "AWAITING_APPROVAL"
+        assert self.call_tool("query_command_status", command_id=self._command_id)["state"] == "AWAITING_APPROVAL"
 
-    def _call(self, tool, **arguments):
-        return json.loads(self.run("call", tool, json.dumps(arguments), "--token-file", self._token, "--json"))
+    def _command(self, *words):
+        return [sys.executable, "-P", "-m", "remit", "--home", str(self.path), *map(str, words)]
+
+
+class WrappedHome(ServedHome):
+    def set_up(self):
+        server = [sys.executable, ROOT / "tests/testbeds/notes_mcp.py", self.path.with_name("notes.json")]
+        self.run("wrap", "notes", "--yes", "--", *server)
+        return "notes"
+
+    def propose(self):
+        return self.call_tool("propose_notes_add_note", arguments={"text": "Tea", "reference": "a"}, wait_seconds=20)
+
+
+class HomeWithSite(ServedHome):
+    """Every command of such a home also imports the publishing sagas."""
+
+    def set_up(self):
+        self.run("init")
+        (self.path / "note.toml").write_text(governed.INTENT)
+        with (self.path / "remit.toml").open("a") as settings:
+            settings.write(f'\n[intent.note]\nfile = "note.toml"\nurl = "http://127.0.0.1:{free_port()}"\n')
+        return "note"
+
+    def propose(self):
+        return self.call_tool("propose_note", note_id="a", wait_seconds=20)
 
 
 def report_cli(folder):
-    with governed.notes_api() as api, ExitStack() as stack:
-        homes = [ServedHome(folder / name, variables, api, stack) for name, variables in environments(folder).items()]
-        for command in (ServedHome.status, ServedHome.call):
-            _warm_up, *rounds = ([cpu_ms(command, home) for home in homes] for _ in range(1 + CLI_ROUNDS))
-            current, released = map(statistics.median, zip(*rounds, strict=True))
-            print(f"remit {command.__name__}: {current:.0f} ms of CPU, {RELEASE} {released:.0f} ms")
-            print_ratio(RELEASE, current / released, at_most=RATIO_MAX)
+    versions = environments(folder)
+    for name, kind, commands in (
+        ("a wrapped server", WrappedHome, (ServedHome.status, ServedHome.call)),
+        ("a site and an intent", HomeWithSite, (ServedHome.status,)),
+    ):
+        with ExitStack() as stack:
+            homes = [kind(folder / kind.__name__ / version, versions[version], stack) for version in (CURRENT, RELEASE)]
+            for command in commands:
+                _warm_up, *rounds = ([cpu_ms(command, home) for home in homes] for _ in range(1 + CLI_ROUNDS))
+                current, released = map(statistics.median, zip(*rounds, strict=True))
+                print(f"remit {command.__name__}, with {name}: {current:.0f} ms of CPU, {RELEASE} {released:.0f} ms")
+                print_ratio(RELEASE, current / released, at_most=RATIO_MAX)
 
 
 def cpu_ms(command, home):

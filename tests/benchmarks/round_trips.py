@@ -15,10 +15,10 @@ import execution
 from tests.benchmarks import approved, governed
 from tests.testbeds.delay_proxy import delay_proxy
 
-WRITES = 30
-SETTLE_S = 3
+WRITES = 20
+SETTLE_S = 2
 IDLE_S = 20
-"""A multiple of the intervals of all frequent polls."""
+"""A multiple of the intervals of the frequent polls."""
 
 
 async def count(remit, proxy):

@@ -1,7 +1,10 @@
-"""Serves a DBOS workflow that waits for an approval and adds a note. Arguments: DATABASE API_URL PORT POLL_S.
+"""Serves a DBOS workflow that waits for an approval and adds a note. Arguments: DATABASE API_URL PORT [POLL_S].
 
 It runs in the peers' environment. One process has the MCP tools, the approver's route and the workflows, which is the
 fastest way to deploy DBOS.
+
+On SQLite, DBOS polls for each awaited approval. Without POLL_S it keeps its default interval of a second, and the
+approver's route wakes the workflow, as Remit's bus does and as DBOS does by itself on PostgreSQL.
 """
 
 import asyncio
@@ -15,7 +18,7 @@ from mcp.server import MCPServer
 from starlette.responses import Response
 
 APPROVAL_S = 600
-database, api_url, port, poll_s = sys.argv[1:]
+database, api_url, port, *poll_s = sys.argv[1:]
 server = MCPServer("dbos", log_level="ERROR")
 api = httpx2.AsyncClient(base_url=api_url, trust_env=False, timeout=60)
 handles = {}
@@ -48,8 +51,18 @@ async def result(note_id: str) -> dict:
 
 @server.custom_route("/approve/{note_id}", methods=["POST"])
 async def approve(request):
-    await DBOS.send_async(request.path_params["note_id"], "approved")
+    note_id = request.path_params["note_id"]
+    await DBOS.send_async(note_id, "approved")
+    if not poll_s and "://" not in database:
+        wake_workflow(note_id)
     return Response()
+
+
+def wake_workflow(workflow_id):
+    """Do what DBOS's poll does when it finds a message. There is no public call for it."""
+    for _, (awaiting_id, *_), signal in dbos._sys_db.notifications_map.snapshot():
+        if awaiting_id == workflow_id:
+            signal.set()
 
 
 def database_url():
@@ -61,10 +74,12 @@ def database_url():
 
 
 async def main():
-    polling = {"notification_listener_polling_interval_sec": float(poll_s)}
-    DBOS(config={"name": "bench", "system_database_url": database_url(), "log_level": "ERROR", **polling})
     DBOS.launch()
     await server.run_streamable_http_async(host="127.0.0.1", port=int(port), json_response=True)
 
 
+config = {"name": "bench", "system_database_url": database_url(), "log_level": "ERROR"}
+if poll_s:
+    config["notification_listener_polling_interval_sec"] = float(poll_s[0])
+dbos = DBOS(config=config)
 asyncio.run(main())
