@@ -6,17 +6,18 @@ neither `none` nor HMAC (RFC 8725 §3.1).
 
 An ES256 signature is valid with either S value, so one token has two spellings. Uses and revocations are therefore
 recorded by token ID, never by the token's text.
+
+PyJWT is imported on first use. It loads the X.509 parser, and most commands only need this module's limits.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from functools import cache
+from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-from jwt import PyJWS, PyJWTError
-from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from capabilities import base64url, strict_json
 from capabilities.credential import HEADER_CHARS_MAX as HEADER_CHARS_MAX
@@ -26,6 +27,9 @@ from capabilities.jwks import KeyLookup
 from capabilities.keys import Algorithm, Signer, VerificationKey
 from capabilities.strict_json import JsonValue, StrictJsonError
 
+if TYPE_CHECKING:
+    from jwt import PyJWS
+
 TOKEN_CHARS_MAX: Final = 8_000
 """With its header's name, a token must fit in the 8 KB that nginx and Apache allow by default."""
 SIGNATURE_BYTES: Final = 64
@@ -33,10 +37,6 @@ TOKEN_TYPE: Final = "at+jwt"  # noqa: S105 (RFC 9068 §2.1 names the type)
 _HEADER_DEPTH_MAX: Final = 2
 _HEADER_MEMBERS: Final = frozenset({"alg", "kid", "typ"})
 _SIGNATURE_CHARS: Final = len(base64url.encode(bytes(SIGNATURE_BYTES)))
-
-_JWS: Final = PyJWS(algorithms=[algorithm.value for algorithm in Algorithm])
-_EDDSA: Final = OKPAlgorithm()
-_ES256: Final = ECAlgorithm(ECAlgorithm.SHA256, SECP256R1)
 
 ED25519_ORDER: Final = 2**252 + 27742317777372353535851937790883648493  # RFC 8032 §5.1
 P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551  # FIPS 186-4 D.1.2.3
@@ -52,6 +52,8 @@ class AuthenticatedPayload:
 
 def authenticate(raw: str, keys: KeyLookup) -> AuthenticatedPayload:
     """Check everything about a token but its claims. Raises CredentialError; the work is bounded by the length cap."""
+    from jwt import PyJWTError
+
     header_segment, payload_segment, signature_segment = split_token(raw)
     algorithm, kid = _token_header(parse_header(header_segment, _HEADER_MEMBERS))
     payload, signature = decode_segment(payload_segment), decode_segment(signature_segment)
@@ -63,21 +65,30 @@ def authenticate(raw: str, keys: KeyLookup) -> AuthenticatedPayload:
     if not is_canonical_signature(algorithm, with_low_s(signature) if algorithm is Algorithm.ES256 else signature):
         raise CredentialError(CredentialCode.BAD_SIGNATURE)
     try:
-        _JWS.decode(raw, key.public, algorithms=[key.algorithm.value])
+        _decoder().decode(raw, key.public, algorithms=[key.algorithm.value])
     except PyJWTError:
         raise CredentialError(CredentialCode.BAD_SIGNATURE) from None
     return AuthenticatedPayload(kid=kid, payload=payload)
 
 
+@cache
+def _decoder() -> PyJWS:
+    from jwt import PyJWS
+
+    return PyJWS(algorithms=[algorithm.value for algorithm in Algorithm])
+
+
 def verify_signature(key: VerificationKey, message: bytes, signature: bytes) -> bool:
     """Whether `signature` (64 bytes, JWS form) is canonical and valid for `message` under the key's algorithm."""
+    from jwt.algorithms import ECAlgorithm, OKPAlgorithm
+
     if not is_canonical_signature(key.algorithm, signature):
         return False
     match key.public:
         case Ed25519PublicKey() if key.algorithm is Algorithm.EDDSA:
-            return _EDDSA.verify(message, key.public, signature)
+            return OKPAlgorithm().verify(message, key.public, signature)
         case EllipticCurvePublicKey() if key.algorithm is Algorithm.ES256:
-            return _ES256.verify(message, key.public, signature)
+            return ECAlgorithm(ECAlgorithm.SHA256, SECP256R1).verify(message, key.public, signature)
         case _:
             return False
 

@@ -14,6 +14,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "adapters.mail": ("ssl:",),
     "adapters.upstream.mcp_client": ("server.intents.declared.http_client:SystemCredentials",),
+    "capabilities.jws": ("jwt:PyJWS", "jwt:PyJWTError", "jwt.algorithms:ECAlgorithm", "jwt.algorithms:OKPAlgorithm"),
     "execution.api.calls": (
         "execution.core._calls.check_fields:CONTEXT_FIELD",
         "execution.core.request:measured_deadline_s",

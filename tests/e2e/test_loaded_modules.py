@@ -21,6 +21,7 @@ TOOL = "propose_notes_add_note"
 ARGUMENTS = {"text": "Buy tea", "reference": "a1"}
 ENGINE = r"sqlalchemy|execution\.(engine|admission|api|views|sagas|catalog|store\.(?!errors$))"
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
+NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.archive|agent_api\.results)"
 CONNECT_MODULES_MAX = 90
 LS_MODULES_MAX = 398
 LIST_MODULES = """
@@ -50,6 +51,12 @@ class Recorder:
             found[int(file.stem)] = json.loads(file.read_text())
             file.unlink()
         return found
+
+    def modules_of(self, *words):
+        """Run one command, and return its modules."""
+        subprocess.check_output([*REMIT, *words], env=self.environment)
+        (modules,) = self.take().values()
+        return modules
 
     def client(self, url, token_file):
         arguments = [*REMIT[1:], "connect", url, "--token-file", str(token_file)]
@@ -103,6 +110,7 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
             remit("approve", command_id, "--hash", shown["content_hash"], "--operator-key", key)
             done = await client.call_tool("query_command_status", {"command_id": command_id, "until": "done"})
             assert done.structured_content["state"] == "SUCCESS"
+            return command_id
 
     command = [*REMIT, "up", "--json", "--home", desk.home]
     up = Child(command, tmp_path / "log", env=recorder.environment, stop_signal="TERM")
@@ -110,14 +118,19 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
         up.wait_for(lambda: "\n}\n" in up.log.read_text())
         log = up.log.read_text()
         running = json.loads(log[log.index("{\n") : log.index("\n}\n") + 2])
-        asyncio.run(write_a_note(running))
+        command_id = asyncio.run(write_a_note(running))
+        assert remit("call", "query_command_status", json.dumps({"command_id": command_id}))["state"] == "SUCCESS"
     finally:
         up.stop()
     processes = recorder.take()
     assert {up.pid, *running["processes"].values()} <= processes.keys()
     assert [name for modules in processes.values() for name in matching(OTHER_PRODUCTS, modules)] == []
 
-    remit("ls")
-    (modules,) = recorder.take().values()
+    (of_call,) = (modules for modules in processes.values() if "server.cli._run.call_target" in modules)
+    assert matching(f"jwt|{ENGINE}", of_call) == []
+
+    assert matching(NOT_FOR_STATUS, recorder.modules_of("status", command_id, "--home", desk.home)) == []
+
+    modules = recorder.modules_of("ls", "--json", "--home", desk.home)
     assert matching(OTHER_PRODUCTS, modules) == []
     assert len(own(modules)) <= LS_MODULES_MAX

@@ -15,6 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
+from execution.text.timestamps import format_timestamp
 from server._history.lookup import find_status, saga_of
 from server.cli._access.freeze import format_restrictions
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_home, with_installation
@@ -55,8 +56,8 @@ def status(
     Exit codes: 5 needs review, 6 awaiting approval, 7 outcome unknown.
     """
 
+    from execution.store._maintenance.archives import archive_file_of
     from server._history.read_log import find_read
-    from server.jobs.archive import archive_of_saga
 
     async def run_status(at: Installation) -> int:
         if read := await find_read(at, command):
@@ -65,9 +66,9 @@ def status(
             )
             return ExitCode.OK
         view = await find_status(at, command)
-        archive = await archive_of_saga(at, view.command_id)
+        archive = await at.store.read(lambda conn: archive_file_of(conn, view.command_id))
         data = (
-            status_json(view)
+            (status_json(view) if as_json else {})  # its models take longer to build than the status does
             | ({"person": view.person} if view.person else {})
             | ({"archive": archive} if archive else {})
             | await _write_bundle_if_requested(at, view, bundle, with_content=with_content)
@@ -203,7 +204,6 @@ def journal(
 ) -> None:
     """Show a command's event history. Use --json for all events and fields."""
     from server._history.event_text import event_summary, is_displayed
-    from server.agent_api.results import format_time
     from server.jobs.archive import load_saga_events
 
     async def run_journal(at: Installation) -> None:
@@ -224,7 +224,7 @@ def journal(
             for event in told.events
         ]
         rows = [
-            (format_time(e.at_ms), names.get(e.command_id, ""), e.type.value, e.actor, event_summary(e))
+            (format_timestamp(e.at_ms), names.get(e.command_id, ""), e.type.value, e.actor, event_summary(e))
             for e in told.events
             if is_displayed(e)
         ]
@@ -464,26 +464,22 @@ def _brief_status_json(view: CommandView) -> dict[str, Any]:
 
 
 def _format_schedule(view: CommandView) -> str | None:
-    from server.agent_api.results import format_time
-
     local = f" ({view.publish_at_local})" if view.publish_at_local else ""
-    return f"{format_time(view.publish_at_ms)}{local}" if view.publish_at_ms is not None else None
+    return f"{format_timestamp(view.publish_at_ms)}{local}" if view.publish_at_ms is not None else None
 
 
 def _describe_visibility(view: CommandView) -> str | None:
     """Describe whether this version is live. Return None for a withdrawal."""
-    from server.agent_api.results import format_time
-
     if not view.reports_live and view.verified is not None:
         return "verified" if view.verified else "accepted, not verified"
     if view.takes_down or not view.reports_live:
         return None
-    return f"live, last seen {format_time(view.verified_at_ms)}" if view.live else "not live"
+    if not view.live:
+        return "not live"
+    return "live" if view.verified_at_ms is None else f"live, last seen {format_timestamp(view.verified_at_ms)}"
 
 
 def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
-    from server.agent_api.results import format_time
-
     waiting = view.waiting_for
     fields: list[tuple[str, object]] = [
         ("command", view.command_id),
@@ -499,7 +495,7 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("repeats", view.repeat_of),
         ("undoes", view.undoes),
         ("undone by", view.undone_by),
-        ("waiting for", f"{describe_wait(waiting)} since {format_time(waiting.since_ms)}" if waiting else None),
+        ("waiting for", f"{describe_wait(waiting)} since {format_timestamp(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),
         ("approval rule", view.approval.rule or view.approval.why_manual),

@@ -36,6 +36,7 @@ _EVERY_HOME: Final = (
     "server.jobs.audit",
     "execution.api._read_runner",
     "execution.api._secrets.scan",
+    "jwt",
 )
 """Even a module of one role is cheaper here: importing it after the fork would copy many shared pages."""
 
