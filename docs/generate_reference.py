@@ -236,7 +236,7 @@ def shared_arguments(commands: Iterable[Any]) -> list[tuple[str, str]]:
 
 def cli() -> Iterator[str]:
     yield "# Command-line reference"
-    yield "`--home DIR` selects the home and `--json` prints JSON."
+    yield "`--home FOLDER` selects the home and `--json` prints JSON."
     yield (
         "A command marked *Signed* takes `--operator` or `--operator-key` with your name or key file. "
         "The default is `REMIT_OPERATOR_KEY`, and then the home's only key."

@@ -21,7 +21,9 @@ def register(app: typer.Typer) -> None:
 
 
 def list_approvals(
-    since: Annotated[str | None, typer.Option("--since", help="List only this recent period, e.g. 24h or 90d.")] = None,
+    since: Annotated[
+        str | None, typer.Option("--since", metavar="DURATION", help="List only this recent period, e.g. 24h or 90d.")
+    ] = None,
     csv: Annotated[bool, typer.Option("--csv", help="Print CSV for a spreadsheet.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,

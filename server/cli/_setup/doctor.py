@@ -95,7 +95,8 @@ def _check_joined_computer(urls: dict[Path, str], output: Output, *, offline: bo
 
 def audit(
     since: Annotated[
-        str, typer.Option("--since", help="Audit commands that ended in this period, e.g. 24h or 7d.")
+        str,
+        typer.Option("--since", metavar="DURATION", help="Audit commands that ended in this period, e.g. 24h or 7d."),
     ] = "7d",
     command: Annotated[
         str | None, typer.Option("--command", help="Audit one command, by ID or idempotency key.")

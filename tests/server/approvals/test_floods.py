@@ -166,6 +166,20 @@ async def test_bulk_approval_skips_a_request_that_changes_during_confirmation(
     assert (states(world)[kept], states(world)[changed]) == ("APPROVED", "PENDING")
 
 
+async def test_answering_no_leaves_the_proposal_waiting_and_says_how_to_reject_it(
+    world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await decided(world, **LOW)
+    (waiting,) = await flood(world, 1)
+    monkeypatch.setattr("server.cli._approvals.approve.on_terminal", lambda: True)
+    monkeypatch.setattr(typer, "prompt", lambda _: "n")
+    done = await office.asks("approve", waiting, *key_of_olivia(office), as_json=False)
+    said = " ".join(done.stderr.split())
+    assert (done.code, states(world)[waiting]) == (1, "PENDING")
+    assert "you did not answer yes" in said
+    assert f"`remit reject {waiting} " in said
+
+
 def of_medium_risk(office: Desk) -> dict[str, Any]:
     return {"risk_class": "medium"}
 
