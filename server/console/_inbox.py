@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from starlette.responses import Response
@@ -23,6 +24,7 @@ from server.console._notices import load_notices
 from server.console._undo import undo_offer
 from server.console._visibility import can_see
 from server.console.rendering import OperatorRequest, render_page
+from server.jobs._reminder_times import expires_soon, home_zone
 
 _REDRAW_MS: Final = 60_000
 """How often the rows are loaded again although no command has changed, which updates their ages and notes."""
@@ -55,6 +57,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         conflicts=earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
         selection_results=_selection_results(visit.session.selection, views, needs),
         unlisted=unlisted,
+        expires_soon=partial(expires_soon, now_ms=visit.now_ms, zone=home_zone(at.config.settings)),
         views=views,
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
         decided=[each for each in decided if each not in elsewhere],

@@ -25,7 +25,7 @@ _SATURDAY: Final = 5
 _NOTICE_MS: Final = 3 * _HOUR_MS
 _LIFETIME_MIN_MS: Final = _HOUR_MS // 2
 """The alert about a proposal can be 15 minutes late, so one with less time than this gets no second message."""
-_SOON_MS: Final = 24 * _HOUR_MS
+_SOON_MS: Final = 4 * _HOUR_MS
 
 
 def home_zone(settings: Settings) -> tzinfo | None:
@@ -52,7 +52,7 @@ def reminder_ms(requested_at_ms: int, deadline_ms: int, zone: tzinfo | None) -> 
 
 
 def expires_soon(requested_at_ms: int, deadline_ms: int, now_ms: int, zone: tzinfo | None) -> bool:
-    """Whether a request has less than a day left, or its reminder is due, as on the Friday before it expires."""
+    """Whether a request has only a few hours left, or its reminder is due, as on the Friday before it expires."""
     if deadline_ms - now_ms < _SOON_MS:
         return True
     due_ms = reminder_ms(requested_at_ms, deadline_ms, zone)

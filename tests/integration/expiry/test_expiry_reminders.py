@@ -1,6 +1,7 @@
 """Approvers hear once of a proposal that is about to expire, with default settings."""
 
 import asyncio
+import re
 from datetime import UTC, datetime, time, timedelta
 from unittest.mock import AsyncMock
 
@@ -11,6 +12,7 @@ from server.jobs._reminder_alerts import reminder_alerts
 from server.jobs.digest import claim_due_alerts
 from server.machine import SystemClock
 from tests.integration.expiry.conftest import GROW_SHELF, RAISE_PRICE
+from tests.server.wrapping.console import operating
 
 MINUTE_MS = 60_000
 HOUR_MS = 3_600_000
@@ -46,6 +48,11 @@ async def test_a_proposal_from_friday_night_is_reminded_of_once_on_friday(laptop
     assert alert.summary.startswith("a proposal expires on Monday ")
     assert alert.pages == (("Approve or reject", "approvals", waiting["command_id"]),)
     assert "Raise" in alert.changes[0]
+
+    for hour, highlighted in ((13, 0), (14, 1)):
+        set_clock(laptop, friday_ms(hour))
+        async with operating(laptop.desk) as browser:
+            assert len(re.findall(r'class="soon">[^<]* left<', (await browser.get("/")).text)) == highlighted
 
     desktop = AsyncMock()
     monkeypatch.setattr(up_notices, "desktop_of", lambda config: desktop)

@@ -50,13 +50,13 @@ def test_three_days_always_give_a_shared_time_on_a_working_day():
         assert f"{due:%H:%M}" in ("09:00", "14:00")
 
 
-def test_a_proposal_expires_soon_on_its_last_day_or_its_last_working_day():
+def test_a_proposal_expires_soon_in_its_last_hours_or_once_it_is_reminded_of():
     def is_soon(requested, deadline, now):
         return expires_soon(at_ms(requested), at_ms(deadline), at_ms(now), BERLIN)
 
     assert not is_soon("02-01 02:00", "02-04 02:00", "02-01 13:00")
     assert is_soon("02-01 02:00", "02-04 02:00", "02-01 14:00")
-    assert is_soon("02-04 18:00", "02-07 18:00", "02-06 19:00")
+    assert is_soon("02-04 10:00", "02-04 10:20", "02-04 10:00")
 
 
 def test_the_zone_is_a_sites_or_a_freeze_windows_or_the_machines():
