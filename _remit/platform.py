@@ -62,6 +62,15 @@ def seconds_since_boot() -> float:
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
+def busy_seconds() -> float:
+    """Return the process's CPU time. On Linux, add the time that its main thread has waited for a core."""
+    try:
+        _, waited_ns, _ = (PROCESSES / "self/schedstat").read_bytes().split()
+    except (OSError, ValueError):
+        return time.process_time()
+    return time.process_time() + int(waited_ns) / 1e9
+
+
 def full_sync(descriptor: int) -> None:
     """Flush a file or directory to permanent storage. On macOS, plain `fsync` stops at the drive's cache."""
     if POSIX and (command := getattr(fcntl, "F_FULLFSYNC", None)) is not None:

@@ -16,7 +16,6 @@ from capabilities.jwks import KeySource
 from capabilities.token import TokenVerifier
 from execution.bus._signals import Signals
 from execution.catalog import Catalog
-from execution.engine.throttle import Throttle, ThrottleRules
 from execution.ports import Ports
 from execution.settings import EngineSettings
 from execution.store.incarnation import JournalIdentity
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from execution.bus.protocol import Bus
     from execution.core.command import DueSaga
     from execution.engine.observer import Observer
+    from execution.engine.throttle import Throttle, ThrottleRules
     from execution.engine.worker import Worker
     from server.agent_api.callers import TokenFile
     from server.agent_api.tools import GatewayTools
@@ -121,6 +121,8 @@ class Installation:
 
     def throttle(self) -> Throttle:
         """Build a throttle for the external systems."""
+        from execution.engine.throttle import Throttle
+
         return Throttle(self.clock, throttle_rules(self.config.settings, self.catalog), shared=self.rates())
 
     def build_observer(self, ports: Ports, pace: Throttle, patience_s: float = 0.0) -> Observer:
@@ -237,6 +239,8 @@ def throttle_rules(settings: Settings, catalog: Catalog | None = None) -> dict[s
 
 def _strictest_rules(sections: Sequence[RateLimitedSection]) -> ThrottleRules:
     """Combine sections that share a throttle: Cloudflare limits per account, and webhooks count as one system."""
+    from execution.engine.throttle import ThrottleRules
+
     limits = [section.per_minute for section in sections if section.per_minute is not None]
     return ThrottleRules(
         concurrent=min(section.concurrent for section in sections),
@@ -246,4 +250,6 @@ def _strictest_rules(sections: Sequence[RateLimitedSection]) -> ThrottleRules:
 
 
 def _rules_of_section(section: RateLimitedSection) -> ThrottleRules:
+    from execution.engine.throttle import ThrottleRules
+
     return ThrottleRules(concurrent=section.concurrent, per_minute=section.per_minute, burst=section.burst)

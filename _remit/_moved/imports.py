@@ -25,6 +25,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core._calls.check_fields:WARNING_FIELD",
         "execution.core._calls.tools:intent_name",
     ),
+    "execution.engine.throttle": ("execution.bus.fair_queue:FairQueue",),
+    "execution.engine.worker": ("collections:Counter",),
     "execution.sagas.publishing._site.verification": (
         "execution.text.html_tokens:HtmlTag",
         "execution.text.html_tokens:tokenize_html",
@@ -276,6 +278,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.authoring.fault_test": ("execution.api.model:Effect",),
     "server.console.signing": ("execution.core._principals:PERSON as OPERATOR",),
     "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
+    "server.installation": ("execution.engine.throttle:Throttle", "execution.engine.throttle:ThrottleRules"),
     "server.intents.declared.encoding": ("json:",),
     "server.intents.declared.expressions": ("jmespath.functions:Functions",),
     "server.intents.declared.history": ("hashlib:",),

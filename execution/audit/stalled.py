@@ -15,6 +15,7 @@ from execution.core.states import Blocker, CompensationState, State
 from execution.policy.signed_acts import TAKING
 from execution.store._approvals import pending
 from execution.store._commands import acts, journal, registry
+from execution.store._fleet import workers
 from execution.store.connection import Connection
 from execution.views.status import build_status
 
@@ -83,6 +84,8 @@ def _stall_finding(
             saga, FindingKind.COMPENSATION_UNFINISHED, "unwinding_stands_still", facts | {"steps": half_done}
         )
     code = _stall_reason(saga, wanted, now_ms, known)
+    if code == NO_WORKER and workers.is_any_at_work(conn, now_ms):
+        return None  # it is queued behind other work
     return None if code is None else _saga_finding(saga, FindingKind.STUCK, code, facts)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict, deque
+from collections.abc import Collection
 from typing import Generic, TypeVar
 
 T = TypeVar("T")
@@ -23,11 +24,16 @@ class FairQueue(Generic[T]):
         self._queues.setdefault(tenant, deque()).append(item)
         self._count += 1
 
-    def take(self) -> T:
-        """Remove and return the next item. Raises IndexError if the queue is empty."""
-        if not self._queues:
+    def has_others(self, tenants: Collection[str]) -> bool:
+        """Whether any tenant besides these has an item."""
+        return any(tenant not in tenants for tenant in self._queues)
+
+    def take(self, *, but: Collection[str] = ()) -> T:
+        """Remove and return the next item of a tenant that is not in `but`. Raises IndexError if there is none."""
+        tenant = next((each for each in self._queues if each not in but), None)
+        if tenant is None:
             raise IndexError("the queue is empty")
-        tenant, queue = next(iter(self._queues.items()))
+        queue = self._queues[tenant]
         item = queue.popleft()
         self._count -= 1
         self._queues.move_to_end(tenant)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
@@ -21,6 +21,7 @@ from execution.core._decisions.apply import action_of, step_of, step_state, thro
 from execution.core._decisions.decide import StepState
 from execution.core._decisions.outage import backoff_s, is_outage, outage_s
 from execution.core._decisions.progress import advance
+from execution.core._lanes import WorkKind, lane_of
 from execution.core.command import Command, DueSaga, SagaState, StepContext, parse_params
 from execution.core.definition import Action, SagaDefinition
 from execution.core.next_action import DecisionContext, Next, Wait, no_evidence
@@ -89,6 +90,10 @@ class WorkerContext:
     late_responses: set[asyncio.Task[None]] = field(default_factory=set)
     lookup_times: LookupTimes = field(default_factory=LookupTimes)
     wake: Callable[[DueSaga], None] = lambda due: None
+    admit: Callable[[SagaState], bool] = lambda saga: True
+    """Returns whether a saga that was loaded may be claimed now, or is left to the worker's backlog."""
+    note_place: Callable[[str, str], None] = lambda root_id, place: None
+    """Gets the ID of each running saga, and the system that it has reached."""
     size_limits: Callable[[], Mapping[str, SizeLimit]] = dict
     """Returns what one person may currently approve, by system."""
     last_rules: dict[str, list[str]] = field(default_factory=dict)
@@ -103,6 +108,8 @@ class WorkerContext:
     ) -> DecisionContext:
         """Collect the inputs that the pure core needs. See `DecisionContext` for `evidence` and `excepted`."""
         now_ms = self.clock.now_ms()
+        lane = lane_of(saga)
+        is_approved = lane.kind is not WorkKind.PROPOSAL
         return DecisionContext(
             now_ms=now_ms,
             quiet_at_ms=self.doubts.quiet_at_ms(saga, now_ms),
@@ -110,8 +117,8 @@ class WorkerContext:
             claims_max=self.settings.claims_max,
             review_owner=self.settings.review_owner,
             closed=self._add_jitter(self.pace.paused_systems()),
-            full=self._add_jitter(self.pace.full_systems(saga.root.tenant, urgent=False)),
-            crowded=self._add_jitter(self.pace.full_systems(saga.root.tenant, urgent=True)),
+            full=self._add_jitter(self.pace.full_systems(lane.share, urgent=False, approved=is_approved)),
+            crowded=self._add_jitter(self.pace.full_systems(lane.share, urgent=True)),
             windows=self.settings.windows.for_saga(definition),
             excepted=excepted,
             evidence=evidence,
@@ -237,21 +244,26 @@ class LeasedSaga:
     async def throttle_permit(self, command_id: str, *, urgent: bool = True) -> AsyncIterator[None]:
         """Hold a throttle permit for the step's system. Raises SystemPaused.
 
-        Reconciliation and compensation go before new work. The worker slot is released meanwhile, so that a slow system
-        cannot occupy all slots.
+        Reconciliation and compensation go first, and approved changes before previews. The worker slot is released
+        meanwhile, so that a slow system cannot occupy all slots.
         """
         row, pace = self.saga.member(command_id), self.env.pace
         system = self._throttle_name(row)
         if system is None:
             yield
             return
+        lane = lane_of(self.saga)
+        is_approved = lane.kind is not WorkKind.PROPOSAL
+        is_preview = row.kind is CommandKind.GATE and not is_approved
+        self.env.note_place(row.root_id, lane.place)
         self.env.slots.release()
         try:
-            if not pace.try_acquire(system):
+            if not pace.try_acquire(system, tenant=lane.share):
                 urgent = urgent or row.compensates is not None
-                await self.with_heartbeat(pace.wait(system, tenant=row.tenant, urgent=urgent))
+                await self.with_heartbeat(pace.wait(system, tenant=lane.share, urgent=urgent, approved=is_approved))
             try:
-                yield
+                with pace.previewing(system, lane.share) if is_preview else nullcontext():
+                    yield
             finally:
                 pace.release(system)
         finally:

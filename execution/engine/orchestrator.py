@@ -95,7 +95,8 @@ async def run_saga(
     """Run the saga as far as possible. Return when it is next due (Unix ms), or None if nothing is scheduled.
 
     Pass `alone=False` if other sagas run in this process. A saga suspected of crashing workers then raises
-    NeedsIsolation. Once `draining()` is true, the saga is handed over before its next step.
+    NeedsIsolation, and one whose lane has a backlog is queued there. Once `draining()` is true, the saga is handed over
+    before its next step.
     """
     claimed = await claim(env, root_id, alone=alone)
     if claimed is None:
@@ -252,6 +253,8 @@ async def claim(env: WorkerContext, root_id: str, *, alone: bool = True) -> tupl
     except CommandNotFound:
         return None
     if saga is None:
+        return None
+    if not alone and not env.admit(saga):
         return None
     if await _poll_blockers(env, saga):
         return None

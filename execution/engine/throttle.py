@@ -4,9 +4,10 @@ Every request needs a permit. A 429 or `Retry-After` response pauses the system 
 failures in a row (the breaker opens). When the pause ends, a single request probes the system. Each success then
 doubles the number of permits until the limit is reached, so a backlog drains gradually.
 
-A bounded number of commands wait in memory: reconciliation and compensation first, tenants in rotation. The rest are
-rescheduled. Workers exchange their pauses through `news` and `share`. With `SharedRates`, the rate limit and the probe
-after a pause apply to all workers together. The concurrency limit is per worker.
+A bounded number of commands wait in memory, in the order of `PermitQueue`. The rest are rescheduled. Previews can take
+minutes, so those of one lane leave the last permit to other work. Workers exchange their pauses through the journal.
+With `SharedRates`, the rate limit and the probe after a pause apply to all workers together. The concurrency limit is
+per worker.
 """
 
 from __future__ import annotations
@@ -14,14 +15,15 @@ from __future__ import annotations
 import asyncio
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.bus.fair_queue import FairQueue
 from execution.core._calls.readings import WRITE_NOT_SHOWN
 from execution.core._decisions.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
+from execution.core._lanes import WorkKind
 from execution.core.outcomes import (
     IN_PROGRESS,
     Absent,
@@ -34,6 +36,7 @@ from execution.core.outcomes import (
     Unsent,
     WriteOutcome,
 )
+from execution.engine._scheduling.permits import PermitQueue, without_reserve
 from execution.ports import Clock
 from execution.store.rate_limits import Rate, SharedRates
 
@@ -122,18 +125,27 @@ class _SystemState:
     delayed: set[asyncio.Future[None]] = field(default_factory=set)
     timer: asyncio.TimerHandle | None = None
     full_since_s: float | None = None
-    urgent: FairQueue[asyncio.Future[None]] = field(default_factory=FairQueue)
-    waiting: FairQueue[asyncio.Future[None]] = field(default_factory=FairQueue)
+    waiting: PermitQueue = field(default_factory=PermitQueue)
+    previews: dict[object, str] = field(default_factory=dict)
+    """The share of each preview that has a permit."""
 
     @property
     def queued(self) -> int:
-        return len(self.urgent) + len(self.waiting)
+        return len(self.waiting)
 
-    def is_full(self, tenant: str, *, urgent: bool) -> bool:
-        """Whether the queue and the tenant's share of it are full. New work does not count against urgent work."""
-        queue, places = self.urgent if urgent else self.waiting, self.rules.waiting
-        taken = len(queue) if urgent else self.queued
-        return taken >= places and queue.length_for(tenant) >= queue.fair_share(tenant, places)
+    def kept_from_next_permit(self) -> Collection[str]:
+        """Return the shares that must leave the next permit to others."""
+        if self.under_way < without_reserve(self.rules.concurrent):
+            return ()
+        return set(self.previews.values())
+
+
+def _kind_of(*, urgent: bool, approved: bool) -> WorkKind:
+    if urgent:
+        return WorkKind.RECOVERY
+    if approved:
+        return WorkKind.APPROVED
+    return WorkKind.PROPOSAL
 
 
 class Throttle:
@@ -161,11 +173,13 @@ class Throttle:
 
     # Request slots
 
-    def try_acquire(self, system: str) -> bool:
+    def try_acquire(self, system: str, *, tenant: str = "") -> bool:
         """Take a permit without waiting. If this returns True, the caller must call `release`."""
         at = self._system_state(system)
         asks_others = self._shared is not None and (at.probing or at.rules.per_minute is not None)
         if asks_others or at.queued or not self._has_free_permit(at):
+            return False
+        if tenant in at.kept_from_next_permit():
             return False
         self._take_permit(at)
         return True
@@ -176,14 +190,28 @@ class Throttle:
         at.under_way -= 1
         self._grant_permits(at)
 
-    async def wait(self, system: str, *, tenant: str, urgent: bool) -> None:
-        """Wait for a permit. Raises SystemPaused if the system is or becomes paused."""
+    @contextmanager
+    def previewing(self, system: str, tenant: str) -> Iterator[None]:
+        """Count a permit that the caller holds as one of a preview."""
+        previews = self._system_state(system).previews
+        preview = object()
+        previews[preview] = tenant
+        try:
+            yield
+        finally:
+            del previews[preview]
+
+    async def wait(self, system: str, *, tenant: str, urgent: bool, approved: bool = False) -> None:
+        """Wait for a permit. Raises SystemPaused if the system is or becomes paused.
+
+        `tenant` names whose share the request uses. The engine passes the share of the command's lane.
+        """
         at = self._system_state(system)
         if self._stopped or self._remaining_pause_s(at) > 0.0:
             raise SystemPaused(system)
         place: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        queue = at.urgent if urgent else at.waiting
-        queue.put(tenant, place)
+        kind = _kind_of(urgent=urgent, approved=approved)
+        at.waiting.put(kind, tenant, place)
         if at.full_since_s is None and at.queued >= at.rules.waiting:
             at.full_since_s = self._clock.awake_s()
         self._grant_permits(at)
@@ -192,7 +220,7 @@ class Throttle:
         except asyncio.CancelledError:
             if place.done() and not place.cancelled() and place.exception() is None:
                 at.under_way -= 1
-            queue.forget(tenant, place)
+            at.waiting.forget(kind, tenant, place)
             self._grant_permits(at)
             raise
         if self._shared is not None:
@@ -237,14 +265,18 @@ class Throttle:
         if at.timer is not None:
             at.timer.cancel()
             at.timer = None
+        is_reserved = False
         while at.queued and self._has_free_permit(at):
-            place = (at.urgent or at.waiting).take()
+            place = at.waiting.take(but=at.kept_from_next_permit())
+            if place is None:
+                is_reserved = True
+                break
             if not place.cancelled():
                 self._take_permit(at)
                 place.set_result(None)
         if at.queued < at.rules.waiting:
             at.full_since_s = None
-        if at.queued and at.under_way < at.limit:
+        if at.queued and at.under_way < at.limit and not is_reserved:
             at.timer = asyncio.get_running_loop().call_later(max(0.01, self._until_room_s(at)), self._grant_permits, at)
 
     def _has_free_permit(self, at: _SystemState) -> bool:
@@ -352,8 +384,7 @@ class Throttle:
     def _reject_waiters(self, at: _SystemState, system: str) -> None:
         while at.delayed:
             at.delayed.pop().set_result(None)
-        while at.queued:
-            place = (at.urgent or at.waiting).take()
+        while (place := at.waiting.take()) is not None:
             if not place.done():
                 place.set_exception(SystemPaused(system))
 
@@ -368,12 +399,13 @@ class Throttle:
         now = self._clock.now_ms() if found else 0
         return {name: until for name, until in found.items() if until > now}
 
-    def full_systems(self, tenant: str, *, urgent: bool) -> dict[str, int]:
+    def full_systems(self, tenant: str, *, urgent: bool, approved: bool = False) -> dict[str, int]:
         """Return the systems whose queue is full for the tenant, and when to try again.
 
         The delay grows with the time the queue has been full, which keeps a backlog of thousands cheap.
         """
-        crowded = {name: at for name, at in self._systems.items() if at.is_full(tenant, urgent=urgent)}
+        kind = _kind_of(urgent=urgent, approved=approved)
+        crowded = {name: at for name, at in self._systems.items() if at.waiting.is_full(kind, tenant, at.rules.waiting)}
         if not crowded:
             return {}
         now, awake_s = self._clock.now_ms(), self._clock.awake_s()
@@ -396,9 +428,13 @@ class Throttle:
                     at.silent, at.pauses = at.rules.silent, min(at.pauses + 1, 16)
                 self._reject_waiters(at, name)
 
+    def rules_of(self, system: str) -> ThrottleRules:
+        """Return the limits for a system, or for one of its sites as `SYSTEM/SITE`."""
+        return self._rules.get(system) or self._rules.get(system.partition("/")[0]) or self._common
+
     def _system_state(self, name: str) -> _SystemState:
         at = self._systems.get(name)
         if at is None:
-            rules = self._rules.get(name) or self._rules.get(name.partition("/")[0]) or self._common
+            rules = self.rules_of(name)
             at = self._systems[name] = _SystemState(rules, rules.concurrent, float(rules.burst), self._clock.awake_s())
         return at

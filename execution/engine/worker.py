@@ -3,13 +3,14 @@
 The journal records when each saga is next due: for an expired lease, a retry, a lookup, an approval or a schedule. Any
 worker's sweep finds those sagas, so a crash loses no work. Timers and the bus only reduce latency. A duplicate wake-up
 is harmless too, because a saga runs only under its lease and from its stored state.
+
+A saga starts at once unless its lane has a backlog. It then waits in `Backlogs`, which shares the worker fairly.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +24,8 @@ from execution.bus.protocol import Bus
 from execution.catalog import Catalog
 from execution.core._decisions.outage import Pause
 from execution.core.command import DueSaga
+from execution.engine._scheduling.backlogs import Backlogs, Queued
+from execution.engine._scheduling.sweep_range import SweepRange
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.orchestrator import release_lease, run_saga
 from execution.engine.performer import Performer
@@ -38,6 +41,7 @@ from execution.settings import EngineSettings
 from execution.store._batches.idle_poll import IdlePoll
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import outbox
+from execution.store._commands.due_work import DueWork, Position
 from execution.store._commands.registry import due_roots, steps_waiting_for_window
 from execution.store._fleet import pauses
 from execution.store.connection import Connection
@@ -46,6 +50,8 @@ from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.worker")
 RELAY_BATCH: Final = 500
+_RELAYED_MAX: Final = 64
+"""If more sagas of one batch are still due, they are left to the sweep, which can queue them without loading them."""
 RELEASE_S: Final = 2.0
 """The time allowed for releasing leases after the grace period."""
 CLAIMING_MAX: Final = 8
@@ -92,6 +98,9 @@ class Worker:
         self._crash_suspects: set[str] = set()
         self._queued_at_s: dict[DueSaga, float] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._starting = asyncio.Lock()
+        self._sweep_range = SweepRange()
+        self._backlogs = Backlogs(clock, lambda place: self.env.pace.rules_of(place))
         self.draining = False
         self.peers = 0
         self.idle_sweep = IdlePoll((), clock.now_ms)
@@ -120,17 +129,26 @@ class Worker:
             signals=signals or Signals(),
             limits_of=limits_of,
             wake=self.wake,
+            admit=self._backlogs.admit,
+            note_place=self._backlogs.note_place,
             size_limits=size_limits,
         )
 
     @property
     def running(self) -> int:
-        """The number of sagas in progress."""
+        """The number of sagas in progress. Between two sagas of a backlog, the next one counts."""
+        if self._backlogs and not self._saga_tasks:
+            return 1
         return len(self._saga_tasks)
+
+    def watch_load(self, busy_s: Callable[[], float]) -> None:
+        """Run several sagas of a backlog at once only while there is spare time. `busy_s` sums the process's work."""
+        self._backlogs.spare_time.busy_s = busy_s
 
     def is_busy(self) -> bool:
         """Whether new work would wait here and should be left to the other workers."""
-        if not self.peers:
+        # Every worker's sweep finds a backlog, so the others have it too. Waiting for them would only delay new work.
+        if not self.peers or self._backlogs:
             return False
         in_flight, saturated = self.env.pace.load()
         return saturated or self.env.slots.locked() or self.running - in_flight >= CLAIMING_MAX
@@ -151,6 +169,7 @@ class Worker:
             ),
             asyncio.create_task(self._run_periodically(lambda: self._settings.sweep_s, self.sweep), name="remit-sweep"),
             asyncio.create_task(self._run_periodically(lambda: THAW_S, self.wake_unfrozen), name="remit-thaw"),
+            asyncio.create_task(self._work_off_backlogs(), name="remit-backlogs"),
         ]
         stopping = asyncio.create_task(stop.wait(), name="remit-stop")
         try:
@@ -215,10 +234,20 @@ class Worker:
         while True:
             due = await self._bus.next()
             self._queued_at_s.pop(due, None)
+            await self._start_saga(due)
+
+    async def _work_off_backlogs(self) -> None:
+        while True:
+            queued = await self._backlogs.next()
+            await self._start_saga(DueSaga(queued.root_id, queued.lane.tenant), queued)
+
+    async def _start_saga(self, due: DueSaga, queued: Queued | None = None) -> None:
+        """Wait for a slot and start the saga's task. The bus and the backlogs take turns at this."""
+        async with self._starting:
             if due.root_id in self._saga_tasks:
                 # The running task may have loaded the saga before the change that this message announces.
                 self._run_again.add(due.root_id)
-                continue
+                return
 
             # A saga that is suspected of crashing workers runs alone, so that another crash is not blamed on others.
             alone = due.root_id in self._crash_suspects
@@ -226,6 +255,8 @@ class Worker:
             if alone and self._saga_tasks:
                 await asyncio.wait(self._saga_tasks.values())
             await self.env.slots.acquire()
+            if queued is not None:
+                self._backlogs.begin(queued)
             task = asyncio.create_task(self._run_saga(due, alone=alone), name=f"remit-{due.root_id}")
             task.add_done_callback(_report_crash)
             self._saga_tasks[due.root_id] = task
@@ -248,6 +279,7 @@ class Worker:
                 _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
         finally:
             self.env.slots.release()
+            self._backlogs.finish(root_id)
             del self._saga_tasks[root_id]
         if self.draining:
             self._bus.publish(due)  # another worker continues it
@@ -285,10 +317,10 @@ class Worker:
             if not messages:
                 break
             now_ms = self._clock.now_ms()
-            for message in messages:
-                is_due = message.due_at_ms is not None and message.due_at_ms <= now_ms
-                if is_due and message.due.root_id not in self._saga_tasks:
-                    self._bus.publish(message.due)
+            unheard = [message.due for message in messages if self._needs_waking(message, now_ms)]
+            if len(unheard) <= _RELAYED_MAX:
+                for due in unheard:
+                    self._bus.publish(due)
             # Rows are marked after they are published, so a crash in between repeats a wake-up instead of losing it.
             outbox_ids = [message.outbox_id for message in messages]
             mark_sent = partial(outbox.mark_sent, outbox_ids=outbox_ids, now_ms=now_ms)
@@ -296,6 +328,11 @@ class Worker:
             if len(messages) < RELAY_BATCH:
                 return
         self.idle_relay.found_nothing()
+
+    def _needs_waking(self, message: outbox.OutboxMessage, now_ms: int) -> bool:
+        root_id = message.due.root_id
+        is_due = message.due_at_ms is not None and message.due_at_ms <= now_ms
+        return is_due and root_id not in self._saga_tasks and not self._backlogs.holds(root_id, message.due_at_ms)
 
     async def wake_unfrozen(self) -> None:
         """Wake the sagas that wait for a freeze window whose configuration has changed."""
@@ -310,14 +347,10 @@ class Worker:
     async def sweep(self) -> None:
         """Queue the sagas that are due, and load the current pauses and restrictions.
 
-        A queued saga is not queued again until the bus may have lost it. Tenants with many queued sagas are skipped, so
-        a backlog drains at the speed of the slots.
+        A saga is not put on the bus again until the bus may have lost it. Those of a backlog do not pass through it.
         """
         lost_before_s = self._clock.awake_s() - self._settings.lease_s
         self._queued_at_s = {due: queued_s for due, queued_s in self._queued_at_s.items() if queued_s > lost_before_s}
-        batch_size = self._settings.sweep_batch
-        queued_by_tenant = Counter(due.tenant for due in self._queued_at_s)
-        busy_tenants = [tenant for tenant, count in queued_by_tenant.items() if count > batch_size // 2]
 
         # Pauses are shared through the journal, so that all workers leave a failing system alone.
         new_pauses = self.env.pace.take_new_pauses()
@@ -329,24 +362,34 @@ class Worker:
         now_ms = self._clock.now_ms()
         definitions = self.env.catalog.known_definitions
         restrictions = self.env.restraints
+        lease_ms = int(self._settings.lease_s * 1000)
+        page_after = self._sweep_range.next_page(now_ms, has_backlog=bool(self._backlogs), pass_every_ms=lease_ms)
 
-        def read_due_work(conn: Connection) -> tuple[tuple[DueSaga, ...], dict[str, Pause], RestrictionSnapshot]:
+        def read_due_work(
+            conn: Connection,
+        ) -> tuple[tuple[list[DueWork], Position | None], dict[str, Pause], RestrictionSnapshot]:
             return (
-                due_roots(conn, now_ms, batch_size, definitions, but=busy_tenants),
+                self._sweep_range.read(conn, page_after, now_ms, self._settings.sweep_batch, definitions),
                 pauses.active_pauses(conn, now_ms),
                 restrictions.read_snapshot(conn),
             )
 
-        due_sagas, active_pauses, snapshot = await self._store.hot(PrefetchingWork(read_due_work))
+        (due_sagas, resume_after), active_pauses, snapshot = await self._store.hot(PrefetchingWork(read_due_work))
         self.env.pace.adopt_pauses(active_pauses)
         await restrictions.apply_snapshot(snapshot, self._store, now_ms)
-        for due in due_sagas:
-            if due.root_id not in self._saga_tasks and due not in self._queued_at_s:
-                self._queued_at_s[due] = self._clock.awake_s()
-                self._bus.enqueue(due)
-        is_idle = not (due_sagas or active_pauses or self._saga_tasks)
+        self._queue_due_sagas(due_sagas)
+        self._sweep_range.advance(now_ms, page_after, resume_after)
+        is_idle = not (due_sagas or active_pauses or self.running)
         if self.idle_sweep.files and is_idle:
             await self._look_ahead(now_ms)
+
+    def _queue_due_sagas(self, found: list[DueWork]) -> None:
+        waiting = [each for each in found if each.root_id not in self._saga_tasks]
+        for each in self._backlogs.sort_out(waiting):
+            due = DueSaga(each.root_id, each.lane.tenant)
+            if due not in self._queued_at_s:
+                self._queued_at_s[due] = self._clock.awake_s()
+                self._bus.enqueue(due)
 
     async def _look_ahead(self, now_ms: int) -> None:
         """Let the sweep pause unless a schedule, retry or lease ends meanwhile. Those end without a write."""

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
     from execution.engine.leased_saga import WorkerContext
     from execution.engine.throttle import Throttle
+    from execution.engine.worker import Worker
     from execution.ports import Ports
     from server.agent_api.tools import GatewayTools
     from server.transport.mcp_stdio import ProtocolStreams
@@ -210,6 +211,12 @@ async def _until_one_ends(tasks: list[asyncio.Task[None]], stop: asyncio.Event) 
         task.result()
 
 
+def _adapt_to_load(worker: Worker, bus: Bus) -> None:
+    worker.watch_load(platform.busy_seconds)
+    if isinstance(bus, NetworkBus):
+        bus.is_busy = lambda: worker.draining or worker.is_busy()
+
+
 async def _run_worker_and_jobs(
     at: Installation,
     stop: asyncio.Event,
@@ -234,8 +241,7 @@ async def _run_worker_and_jobs(
         worker = at.worker(outside.ports, bus)
         worker.idle_sweep = idle_poll(at)
         worker.idle_relay = idle_poll(at)
-        if isinstance(bus, NetworkBus):
-            bus.is_busy = lambda: worker.draining or worker.is_busy()
+        _adapt_to_load(worker, bus)
         duties: dict[str, Duty] = {"tick": partial(tick_periodically, at)}
         reader = ReadRunner(
             worker.env, outside.ports, idle_poll(at), kept_days=at.config.settings.retention.read_arguments_days

@@ -14,7 +14,7 @@ from execution.store._access import authority
 from execution.store._access.authority import Restriction
 from execution.store._commands import registry
 from execution.store._commands.registry import ByDefinition
-from execution.store._fleet import periodic_jobs
+from execution.store._fleet import periodic_jobs, workers
 from execution.store._fleet.periodic_jobs import JobRun
 from execution.store._maintenance import archives, diagnostics, erased
 from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
@@ -118,13 +118,14 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
         )
 
     waits, unknown, audited, gone = await at.store.read(read_journal)
+    is_at_work = await at.store.read(lambda conn: workers.is_any_at_work(conn, now_ms))
     return (
         *(() if at.config.uses_postgresql else (_check_durability(settings["synchronous"], at),)),
         _check_history(changed, at),
         *_check_archives(at, kept),
         *_check_erasures(*erasures),
         _check_clock(waits.clock_high_ms, now_ms),
-        *_check_backlog(waits, unknown, now_ms),
+        *_check_backlog(waits, unknown, now_ms, is_at_work=is_at_work),
         *_check_restrictions(await at.store.read(authority.restrictions)),
         _check_unsigned_lifts(gone),
         *_check_operator_backlog(waits, now_ms),
@@ -192,7 +193,7 @@ def _check_clock(high_ms: int, now_ms: int) -> Symptom:
     return Symptom(code="clock_went_back", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
 
-def _check_backlog(waits: Backlog, unknown: ByDefinition, now_ms: int) -> Iterator[Symptom]:
+def _check_backlog(waits: Backlog, unknown: ByDefinition, now_ms: int, *, is_at_work: bool) -> Iterator[Symptom]:
     seen_s = (now_ms - waits.seen_ms) / 1000
     total = sum(waits.states.values())
     detail = f"{total} commands, {waits.unsent} unsent outbox entries, {waits.watched} unconfirmed attempts"
@@ -202,6 +203,9 @@ def _check_backlog(waits: Backlog, unknown: ByDefinition, now_ms: int) -> Iterat
         worker = "no worker is running" if seen_s > WORKER_SEEN_S else "a worker is running"
         detail = f"{waits.overdue} commands are overdue, the oldest by {format_age(late_s)}; {worker}"
         fix = "Start `remit worker` (or `remit serve`), or check its log."
+        if is_at_work:
+            detail = f"{waits.overdue} commands are queued behind other work, the oldest for {format_age(late_s)}"
+            fix = "They run in turn. To finish sooner, add a worker or raise their system's `concurrent`."
         yield Symptom(code="work_overdue", severity=Severity.WARNING, detail=detail, fix=fix)
     elif waits.seen_ms and seen_s > WORKER_SEEN_S:
         detail = f"no worker heartbeat for {format_age(seen_s)}, so commands are not being run"

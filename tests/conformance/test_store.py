@@ -15,17 +15,18 @@ import pytest
 from sqlalchemy import Connection, create_engine, text, update
 
 from execution.admin import orphans
+from execution.core._lanes import WorkKind, lane_of
 from execution.core._reviews.orphan import orphan_facts
 from execution.core.command import Approval, DueSaga, Review, SagaState
-from execution.core.events import canonical
+from execution.core.events import FactType, canonical
 from execution.core.identity import generation_suffix
-from execution.core.states import ApprovalState, AttemptSettlement, EffectClass, ReviewKind, State, Verdict
+from execution.core.states import ApprovalState, AttemptSettlement, CommandKind, EffectClass, ReviewKind, State, Verdict
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.engine.throttle import Pause
 from execution.store import incarnation, schema
 from execution.store._access import authority, refusals, token_replays, usage
 from execution.store._approvals import pending
-from execution.store._commands import acts, artifacts, deliveries, journal, outbox, registry
+from execution.store._commands import acts, artifacts, deliveries, due_work, journal, outbox, registry
 from execution.store._commands.units import apply_unit
 from execution.store._fleet import pauses
 from execution.store.errors import (
@@ -417,6 +418,52 @@ async def test_attempt_is_listed_as_open_until_it_is_settled(store: Store) -> No
     await store.commit(draft.unit())
     assert await store.hot(lambda conn: registry.open_attempts_on(conn, "noop/cmd_a")) == ()
     assert (await stored(store, "cmd_a")).attempts[0].sent_late is True
+
+
+async def test_due_sagas_are_read_in_pages_that_skip_and_repeat_none(store: Store) -> None:
+    for name, due in (("e", NOW), ("c", NOW - 5), ("b", NOW - 5), ("d", NOW - 5), ("a", NOW - 9), ("early", NOW + 1)):
+        await accept(store, name, next_check_at_ms=due)
+    await accept(store, "unknown", definition_version=2)
+    pages, after = [], due_work.START
+    while page := await store.hot(
+        partial(due_work.due_page, after=after, now_ms=NOW, limit=2, definitions={("NOOP", 1)})
+    ):
+        pages.append([each.root_id for each in page])
+        after = due_work.Position(page[-1].due_ms, page[-1].root_id)
+    assert pages == [["a", "b"], ["c", "d"], ["e"]]
+
+
+async def test_the_sweep_puts_each_saga_in_the_lane_that_its_worker_would(store: Store) -> None:
+    await accept(store, "proposed", principal="agent:other")
+    await accept(store, "cancelled", ending="cancelled")
+    await accept(store, "ruled", human_review_required=True)
+    await store.commit(fenced(await accept(store, "unknown")))
+    for name, state in (("approved", ApprovalState.APPROVED), ("outdated", ApprovalState.VOID)):
+        saga = await accept(store, name)
+        draft = building.draft_of(saga)
+        draft.put_approval(building.approval(saga, state))
+        draft.note(name, FactType.APPROVAL_REQUESTED)
+        await store.commit(draft.unit())
+    await accept(store, "halfway", steps=3)
+    await accept(store, "compensating")
+    for command_id, columns in (
+        ("halfway.1", {"state": "SUCCESS"}),
+        ("halfway.2", {"kind": CommandKind.GATE.value, "target_system": "remit"}),
+        ("halfway.3", {"target_system": "mail"}),
+        ("compensating", {"state": "COMPENSATING"}),
+    ):
+        change = update(schema.COMMANDS).where(schema.COMMANDS.c.command_id == command_id).values(columns)
+        await store.transact(lambda conn, change=change: conn.execute(change).rowcount)
+
+    found = await store.hot(lambda conn: due_work.due_page(conn, due_work.START, NOW, 99, {("NOOP", 1)}))
+    lanes = {each.root_id: each.lane for each in found}
+    assert lanes == {name: lane_of(await stored(store, name)) for name in lanes}
+    assert {name: lane.kind for name, lane in lanes.items()} == {
+        **dict.fromkeys(("proposed", "halfway"), WorkKind.PROPOSAL),
+        **dict.fromkeys(("approved", "outdated"), WorkKind.APPROVED),
+        **dict.fromkeys(("cancelled", "ruled", "unknown", "compensating"), WorkKind.RECOVERY),
+    }
+    assert (lanes["halfway"].system, lanes["proposed"].agent) == ("mail", "agent:other")
 
 
 async def test_sweep_finds_due_root_commands_of_known_definitions(store: Store) -> None:

@@ -47,7 +47,10 @@ LONG_S: Final = 300.0
 
 @dataclass(kw_only=True)
 class System:
-    """One system. `asked`: the objects about which it was asked, in order; `answers` lets it speak."""
+    """One system. `asked`: the objects about which it was asked, in order; `answers` lets it speak.
+
+    It responds at once about objects whose names begin with "quick".
+    """
 
     name: str
     answers: asyncio.Event
@@ -55,7 +58,8 @@ class System:
 
     async def ask(self, context: StepContext) -> None:
         self.asked.append(context.params["thing"])
-        await self.answers.wait()
+        if not context.params["thing"].startswith("quick"):
+            await self.answers.wait()
 
     async def is_asked(self) -> bool:
         return bool(self.asked)
@@ -175,9 +179,11 @@ class Stage:
     intake: Intake
     worker: Worker
 
-    async def offered(self, system: System, name: str, count: int, tenant: str = "acme") -> list[str]:
+    async def offered(
+        self, system: System, name: str, count: int, tenant: str = "acme", agent: str = PROPOSER.principal
+    ) -> list[str]:
         """The ids of so many commands for that system; their objects are `name`-0 and so on."""
-        by = replace(PROPOSER, tenant=tenant)
+        by = replace(PROPOSER, tenant=tenant, principal=agent)
         asked = [
             Proposal(intent=system.name, site="blog", object_id=f"{name}-{n}", version=1, arguments={}, content=b"text")
             for n in range(count)
@@ -213,9 +219,12 @@ def system(name: str, *, answers: bool = False) -> System:
 
 
 @contextlib.asynccontextmanager
-async def stage(path: Path, *intents: CatalogEntry, slots: int, rules: ThrottleRules) -> AsyncIterator[Stage]:
-    """A worker of so many slots for these intents, which has not begun yet."""
-    store, clock, ids = open_store(path / "journal.db"), MovableClock(), CountedIds()
+async def stage(
+    path: Path | str, *intents: CatalogEntry, slots: int, rules: ThrottleRules, number: int = 1
+) -> AsyncIterator[Stage]:
+    """A worker of so many slots for these intents, which has not begun yet. `path` is a folder or a journal's URL."""
+    journal = path / "journal.db" if isinstance(path, Path) else path
+    store, clock, ids = open_store(journal), MovableClock(), CountedIds(str(number - 1))
     settings = replace(SETTINGS, slots=slots, lease_s=30.0, renew_s=10.0, observe_deadline_s=LONG_S)
     catalog = Catalog(list(intents))
     worker = Worker(
@@ -226,7 +235,7 @@ async def stage(path: Path, *intents: CatalogEntry, slots: int, rules: ThrottleR
         ids=ids,
         chance=NoJitter(),
         settings=settings,
-        owner="worker-1",
+        owner=f"worker-{number}",
         installation=INSTALLATION,
         incarnation="inc_1",
         approvers={},

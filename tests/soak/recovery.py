@@ -17,12 +17,13 @@ import sqlalchemy as sa
 
 from adapters.sandbox.faults import FaultKind
 from execution.bus.memory import MemoryBus
-from execution.core.command import DueSaga
 from execution.core.quiescence import Bounds
 from execution.core.states import State
 from execution.engine.throttle import ThrottleRules
+from execution.engine.worker import Worker
 from execution.settings import EngineSettings
 from execution.store import schema
+from execution.store._commands.due_work import DueWork
 from execution.store.connection import Connection
 from tests.integration.world import World, world_at
 from tests.stage.clones import clone
@@ -72,16 +73,18 @@ class Recovered:
         )
 
 
-class Counting(MemoryBus):
-    """Notes when each saga was first announced."""
+def _note_sweeps(worker: Worker) -> dict[str, float]:
+    """Return a dictionary that gets the time at which a sweep first finds each saga."""
+    first_s: dict[str, float] = {}
+    queue = worker._queue_due_sagas
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.first_s: dict[str, float] = {}
+    def noting(found: list[DueWork]) -> None:
+        queue(found)
+        for each in found:
+            first_s.setdefault(each.root_id, time.monotonic())
 
-    def publish(self, due: DueSaga) -> None:
-        self.first_s.setdefault(due.root_id, time.monotonic())
-        super().publish(due)
+    worker._queue_due_sagas = noting
+    return first_s
 
 
 async def recover(commands: int) -> Recovered:
@@ -107,14 +110,15 @@ async def _in_doubt(world: World) -> str:
 
 async def _watched(world: World, roots: set[str]) -> Recovered:
     await world.store.transact(partial(_due_now, now_ms=world.clock.now_ms()))
-    worker, bus, stop = world.first.worker, Counting(), asyncio.Event()
-    worker._bus, before, began = bus, _peak_mib(), time.monotonic()
+    worker, stop = world.first.worker, asyncio.Event()
+    first_s = _note_sweeps(worker)
+    worker._bus, before, began = MemoryBus(), _peak_mib(), time.monotonic()
     worker._settings = EngineSettings()
     running = asyncio.create_task(worker.run(stop))
     await asyncio.sleep(LOOKED_S)
     stop.set()
     await running
-    known = {root_id: at for root_id, at in bus.first_s.items() if root_id in roots}
+    known = {root_id: at for root_id, at in first_s.items() if root_id in roots}
     return Recovered(
         commands=len(roots),
         known=len(known),

@@ -15,6 +15,7 @@ from execution.store.schema import WORKERS
 
 LIVE_MS: Final = 30_000
 """A worker is listed for this long after its last heartbeat."""
+STARTING_MS: Final = 5_000
 LOCKS: Final = ("workers",)
 _W: Final = WORKERS.c
 
@@ -58,6 +59,18 @@ def record(conn: Connection, heartbeat: Heartbeat) -> int:
 def remove(conn: Connection, worker_id: str) -> None:
     """Remove a worker that has stopped."""
     conn.execute(delete(WORKERS).where(_W.id == worker_id))
+
+
+def is_any_at_work(conn: Connection, now_ms: int) -> bool:
+    """Whether a worker is taking commands, so that overdue ones are queued rather than stalled.
+
+    A worker's first heartbeat precedes its first command, so one that has only just started counts too.
+    """
+    for worker in live_workers(conn, now_ms):
+        is_starting = worker.seen_at_ms - worker.started_at_ms < STARTING_MS
+        if not worker.draining and (worker.running or is_starting):
+            return True
+    return False
 
 
 def live_workers(conn: Connection, now_ms: int) -> tuple[Heartbeat, ...]:

@@ -17,6 +17,7 @@ from execution.store._approvals.pending import ReviewItem
 from execution.store._approvals.readiness import stuck_jobs
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
+from execution.store._fleet import workers
 from execution.store.connection import Connection
 from server._permissions.approving import possible_approvers
 from server._permissions.operators import approvers_for
@@ -27,7 +28,7 @@ from server.jobs._pending_groups import ALIKE_SHOWN
 
 LISTED_MAX: Final = 100
 OVERDUE_MS: Final = 60_000
-"""A command overdue by this long is shown as stalled."""
+"""A command overdue by this long is shown as stalled, unless it is only queued behind other work."""
 FAILURES_SHOWN_MS: Final = 86_400_000
 DROPPED_SHOWN_MS: Final = 14 * 86_400_000
 """A change that failed while nobody was watching stays listed until after a holiday."""
@@ -107,6 +108,8 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     )
     stopped = [root for root in reversed(blocked) if root.blocked_by & _STOPPED and not root.human_review_required]
     overdue = registry.due_roots(conn, now_ms - OVERDUE_MS, LISTED_MAX, at.catalog.known_definitions)
+    if overdue and workers.is_any_at_work(conn, now_ms):
+        overdue = ()
     failed_ids = attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
     dropped = attention.unwatched_failures(conn, at.tenant, _failures_since_ms(visit, DROPPED_SHOWN_MS))
     failed_ids += dropped[:LISTED_MAX]

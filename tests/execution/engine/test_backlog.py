@@ -44,22 +44,32 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return asked
 
 
-async def test_first_sweep_finds_the_backlog_in_one_query_and_enqueues_it_once(
-    world: World, counted: list[str]
-) -> None:
+async def test_first_sweep_finds_the_backlog_in_one_query_and_queues_it_once(world: World, counted: list[str]) -> None:
     original = await world.accepted()
     roots = await world.store.transact(partial(clone, root_id=original, count=OPEN))
     worker, bus = world.first.worker, NotedBus()
     worker._bus = bus
     counted.clear()
     await worker.sweep()
-    assert sorted(bus.said) == sorted([original, *roots])
-    assert counted == ["read_due_work"]  # one question, however many are open
+    assert sorted(worker._backlogs._queued) == sorted([original, *roots])
+    assert len(counted) == 1  # one question, however many are open
+    world.clock.move_on(world.settings.lease_s + 1)
     await worker.sweep()
-    assert len(bus.said) == OPEN + 1
-    world.clock.move_on(world.settings.lease_s + 1)  # the bus may have lost them
+    await worker.relay_outbox()
+    assert (len(worker._backlogs), bus.said) == (OPEN + 1, [])
+
+
+async def test_a_due_command_is_announced_again_only_when_the_bus_may_have_lost_it(world: World) -> None:
+    command_id = await world.accepted()
+    worker, bus = world.first.worker, NotedBus()
+    worker._bus = bus
+    worker._settings = EngineSettings(lease_s=600.0)
     await worker.sweep()
-    assert len(bus.said) == 2 * (OPEN + 1)
+    await worker.sweep()
+    assert bus.said == [command_id]
+    world.clock.move_on(601)
+    await worker.sweep()
+    assert bus.said == [command_id, command_id]
 
 
 async def test_frozen_command_is_not_enqueued_again_until_the_freeze_is_lifted(world: World) -> None:

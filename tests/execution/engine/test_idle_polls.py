@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from execution.engine import worker as worker_module
+from execution.engine._scheduling import sweep_range
 from execution.engine.orchestrator import run_saga
 from execution.store._batches.idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll
 from tests.integration.passage import CREATE, PUBLISH
@@ -30,14 +31,17 @@ class IdleWorker:
         self.queries = 0
         self.woken = []
         self._worker = worker
-        due_roots = worker_module.due_roots
 
-        def counted(*arguments, **options):
-            self.queries += 1
-            return due_roots(*arguments, **options)
+        def counted(query):
+            def counting(*arguments):
+                self.queries += 1
+                return query(*arguments)
+
+            return counting
 
         patch.setattr(world.clock, "now_ms", lambda: self.now_ms)
-        patch.setattr(worker_module, "due_roots", counted)
+        patch.setattr(worker_module, "due_roots", counted(worker_module.due_roots))
+        patch.setattr(sweep_range, "due_page", counted(sweep_range.due_page))
         patch.setattr(worker._bus, "enqueue", lambda due: self.woken.append(due.root_id))
         worker.idle_sweep = IdlePoll([unchanged], world.clock.now_ms)
 

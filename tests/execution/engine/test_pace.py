@@ -91,7 +91,7 @@ async def sent_away(world: World, pace: Throttle, command_id: str) -> None:
     driving = asyncio.create_task(run_saga(world.first.worker.env, command_id))
 
     async def waits() -> bool:
-        return any(SITE in pace.full_systems("acme", urgent=urgent) for urgent in (True, False))
+        return pace._system_state(SITE).queued > 0
 
     await eventually(waits, "it waits for a turn")
     pace.record_result(SITE, Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=3600.0))

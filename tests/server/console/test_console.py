@@ -13,6 +13,7 @@ from server.console._layout.wording import format_message
 from tests.integration.world import PROPOSER, World, proposal
 from tests.server.console.visitor import Visitor, forms, text
 from tests.support.desk import OPERATOR, Desk
+from tests.support.engine.heartbeats import record_heartbeat
 from tests.support.engine.reviews import lost_mail
 from tests.support.intents.built_in import applied, opening
 from tests.support.operators import key_of
@@ -251,6 +252,18 @@ async def test_article_preview_is_sanitized_and_sandboxed(world: World, olivia: 
     assert '<mark class="hidden" title="INVISIBLE SEPARATOR">U+2063</mark>' in page.text
     assert "Invisible characters" in text(page)
     assert f'<iframe src="/previews/{command_id}" title="The article" sandbox="allow-same-origin">' in page.text
+
+
+@pytest.mark.parametrize(
+    ("running", "seen_s", "is_stalled"), [(1, 0, False), (0, 0, True), (1, 60, True)], ids=["busy", "idle", "gone"]
+)
+async def test_an_overdue_command_is_stalled_only_if_no_worker_is_taking_work(
+    world, olivia, running, seen_s, is_stalled
+):
+    await world.accepted()
+    world.clock.move_on(120)
+    await record_heartbeat(world.store, world.clock.now_ms() - seen_s * 1000, running=running)
+    assert ("Stalled" in text(await olivia.get("/"))) is is_stalled
 
 
 @pytest.mark.behaviour("console.needs")

@@ -36,6 +36,7 @@ from server.observability.logs import JsonFormatter
 from tests.e2e.world import environment
 from tests.integration.world import PROPOSER, MovableClock, World, proposal
 from tests.support.desk import OPERATOR, Desk, Finished
+from tests.support.engine.heartbeats import record_heartbeat
 
 START_MAX_S = 60.0
 WRITTEN_BYTES = 4 * 1024 * 1024
@@ -422,6 +423,10 @@ async def test_doctor_warns_about_overdue_work(world: World, office: Desk) -> No
     symptom = found(await office.asks("doctor", "--offline"))["work_overdue"]
     assert symptom["severity"] == "warning"
     assert "remit worker" in symptom["fix"]
+
+    await record_heartbeat(world.store, world.clock.now_ms() + 7_200_000, running=1)
+    symptom = found(await office.asks("doctor", "--offline"))["work_overdue"]
+    assert "queued behind other work" in symptom["detail"]
 
 
 async def test_doctor_reports_a_missing_worker_even_without_overdue_work(world: World, office: Desk) -> None:

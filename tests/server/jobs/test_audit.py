@@ -25,6 +25,7 @@ from server.jobs.audit import audit_and_alert, audit_periodically
 from tests.integration.passage import CREATE, UPDATE
 from tests.integration.world import World, person, proposal
 from tests.support.desk import Desk, Finished
+from tests.support.engine.heartbeats import record_heartbeat
 from tests.support.engine.reviews import AUDIT, ask_again, lost_mail
 
 
@@ -235,6 +236,9 @@ async def test_audit_finds_the_oldest_stalled_command_among_thousands_waiting(wo
     database.close()
     (finding,) = (await office.asks(*AUDIT)).document["findings"]
     assert (finding["code"], finding["command_id"]) == ("due_and_not_done", oldest)
+
+    await record_heartbeat(world.store, world.clock.now_ms(), running=1)
+    assert (await office.asks(*AUDIT)).document["findings"] == []  # it is only queued
 
 
 def _copy(database: sqlite3.Connection, table: str, command_id: str, count: int, *named: str) -> None:
