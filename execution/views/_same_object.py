@@ -37,10 +37,10 @@ def warnings_for_agent(conn: Connection, command_id: str) -> list[str]:
     warnings = []
     if own:
         names = ", ".join(each.command_id for each in own[-_NAMED_MAX:]) + and_more(len(own) - _NAMED_MAX)
-        warnings.append(
-            f"Also waiting {_relation(root, own)}: {names}. Each runs if it is approved. If the user no longer "
-            "wants one of them, withdraw it by undoing its command_id."
-        )
+        advice = "If the user no longer wants one of them, withdraw it by undoing its command_id."
+        if _share_only_title(root, own):
+            advice = "Separate jobs need no action. If this one replaces another, undo that one's command_id."
+        warnings.append(f"Also waiting {_relation(root, own)}: {names}. Each runs if it is approved. {advice}")
     if foreign := [each for each in others if each.principal != root.principal]:
         warnings.append(f"A proposal of another agent is also waiting {_relation(root, foreign)}.")
     return warnings
@@ -54,15 +54,19 @@ def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished |
         is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
         kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
         title = command_title(registry.load_saga(conn, other.command_id))
-        notes.append(
-            f"{kind} is also waiting {_relation(root, [other])}: “{title}” ({other.command_id}). "
-            "If only one of them is wanted, reject the other."
-        )
+        advice = "If only one of them is wanted, reject the other."
+        if _share_only_title(root, [other]):
+            advice = "They may be separate jobs, or one may replace the other."
+        notes.append(f"{kind} is also waiting {_relation(root, [other])}: “{title}” ({other.command_id}). {advice}")
     if len(others) > _NAMED_MAX:
         notes.append(f"In all, {len(others)} other proposals are waiting {_relation(root, others)}.")
     return notes
 
 
 def _relation(root: Command, others: Sequence[Command]) -> str:
+    return "under the same title" if _share_only_title(root, others) else "to change the same object"
+
+
+def _share_only_title(root: Command, others: Sequence[Command]) -> bool:
     shared = objects_of(root) & set().union(*map(objects_of, others))
-    return "under the same title" if all(map(is_title_hash, shared)) else "to change the same object"
+    return all(map(is_title_hash, shared))

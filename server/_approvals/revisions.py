@@ -40,13 +40,19 @@ class RevisionComparison:
     rejection: Approval
     same_object: bool
     changes: Mapping[str, tuple[str, str]] | None
+    requested_changes: bool
+
+    @property
+    def decision(self) -> str:
+        """What the approver did with the earlier proposal."""
+        return "sent back" if self.requested_changes else "rejected"
 
     @property
     def heading(self) -> str:
         """Name what the proposal is compared with."""
         name = (self.rejection.decided_by or "").removeprefix(PERSON)
         earlier = "Changes since the version" if self.same_object else "Compared with a recent call"
-        return f"{earlier} that {name} sent back"
+        return f"{earlier} that {name} {self.decision}"
 
     @property
     def note(self) -> str:
@@ -96,7 +102,12 @@ def read_comparison(conn: Connection, shown: RequestScreen) -> RevisionCompariso
             pairs = {name: (old.get(name, ""), new.get(name, "")) for name in new | old}
             changes = {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
         same_object = saga.root.workflow_id == root.workflow_id or saga.root.command_id == corrected_id
-        revisions.append(RevisionComparison(rejection=rejection, same_object=same_object, changes=changes))
+        requested_changes = saga.root.error_code == RejectionReason.CHANGES_REQUESTED.code
+        revisions.append(
+            RevisionComparison(
+                rejection=rejection, same_object=same_object, changes=changes, requested_changes=requested_changes
+            )
+        )
     return min(revisions, key=lambda each: (each.changes is None, len(each.changes or ())))
 
 

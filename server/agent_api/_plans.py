@@ -26,6 +26,7 @@ from server.agent_api.arguments import (
     decode_as_schema_type,
     explain_validation_error,
     normalize_arguments,
+    with_proposal_options,
 )
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, about_call, intake_refusal, standard_refusal
@@ -206,7 +207,7 @@ def _plan_request(tools: Mapping[str, ProposeTool], given: Mapping[str, Any]) ->
     try:
         options = _Options.model_validate(given)
     except ValidationError as error:
-        raise GatewayRefused(explain_validation_error(error, _SCHEMA["properties"])) from None
+        raise GatewayRefused(explain_validation_error(error, with_proposal_options(_SCHEMA["properties"]))) from None
     if not 1 <= (count := len(options.calls)) <= CALLS_MAX:
         fix = f"A plan has 1 to {CALLS_MAX} calls. Split a longer job into several plans."
         code = "limit_exceeded" if count else "invalid_argument"

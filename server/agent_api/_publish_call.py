@@ -23,7 +23,7 @@ _SHARED_BY_EDITS: Final = ("site", "skip_steps")
 def publish_call(given: Mapping[str, Any]) -> ToolRequest:
     """Validate normalized arguments. Raises GatewayRefused."""
     if not given.get("more_edits") and not given.get("undo"):
-        arguments = parse_arguments(ProposePublish, given)
+        arguments = parse_arguments(ProposePublish, given, is_proposal=True)
         return ProposalCall(publish_proposal(arguments), arguments.wait_seconds, arguments.preview)
     options = parse_arguments(PublishOptions, {name: value for name, value in given.items() if name in _OPTIONS})
     first = {name: value for name, value in given.items() if name not in _OPTIONS}
@@ -42,7 +42,7 @@ def _several_edits(
     first: list[dict[str, Any]], options: PublishOptions, shared: Mapping[str, Any]
 ) -> ProposalCall | PlanCall:
     """Models also put every edit in `more_edits`, and only name a post in the other arguments."""
-    edits = [parse_arguments(ProposePublish, each) for each in first]
+    edits = [parse_arguments(ProposePublish, each, is_proposal=True) for each in first]
     proposals = list(map(publish_proposal, edits))
     for index, given in enumerate(options.more_edits or ()):
         try:

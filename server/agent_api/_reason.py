@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import Final
 
 from server.agent_api._tool_texts import ToolText
+from server.agent_api.arguments import REASON
 from server.agent_api.errors import GatewayRefused, standard_refusal
 
-REASON: Final = "reason"
 _CHARS_MAX: Final = 500
 
 

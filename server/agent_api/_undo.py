@@ -24,7 +24,13 @@ from execution.proposal import CommandView, IntakeRefused, Proposal
 from execution.store.writer import Store
 from server.agent_api._plans import _BUILT_IN_NAMES, _allows_any
 from server.agent_api._requests import UndoCall
-from server.agent_api.arguments import StrictArguments, WaitSeconds, explain_validation_error, normalize_arguments
+from server.agent_api.arguments import (
+    StrictArguments,
+    WaitSeconds,
+    explain_validation_error,
+    normalize_arguments,
+    with_proposal_options,
+)
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, intake_refusal, standard_refusal
 from server.agent_api.gateway import AuthorizedProposal, Gateway, may_see_command
@@ -75,7 +81,7 @@ def _parse_call(given: Mapping[str, Any]) -> UndoCall:
     try:
         options = _Options.model_validate(given)
     except ValidationError as error:
-        raise GatewayRefused(explain_validation_error(error, _SCHEMA["properties"])) from None
+        raise GatewayRefused(explain_validation_error(error, with_proposal_options(_SCHEMA["properties"]))) from None
     return UndoCall(command_id=options.command_id, wait_s=options.wait_seconds)
 
 

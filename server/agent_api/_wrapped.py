@@ -21,7 +21,12 @@ from execution.core._calls.tools import dry_run_name
 from execution.proposal import IntakeRefused
 from server.agent_api._instructions import WRAPPED_TOO as WRAPPED_TOO
 from server.agent_api._requests import ListedCall, PlanCall
-from server.agent_api.arguments import check_nesting, explain_validation_error, normalize_arguments
+from server.agent_api.arguments import (
+    check_nesting,
+    explain_validation_error,
+    normalize_arguments,
+    with_proposal_options,
+)
 from server.agent_api.custom_arguments import ProposalOptions
 from server.agent_api.errors import GatewayRefused, intake_refusal, standard_refusal
 from server.agent_api.offers import ProposalCall, ProposeTool, ToolText
@@ -143,7 +148,8 @@ def _parse_call(
     properties, rest = text.input_schema["properties"], dict(given)
     arguments = rest.pop("arguments", {})
     if rest.keys() - {"place", *properties} or not isinstance(arguments, dict):
-        fix = f"Put the tool's own values in the object `arguments`. Valid top-level names: {', '.join(properties)}."
+        names = properties if tool.read_only else with_proposal_options(properties)
+        fix = f"Put the tool's own values in the object `arguments`. Valid top-level names: {', '.join(names)}."
         raise GatewayRefused(standard_refusal("invalid_argument", field="arguments", fix=fix))
     try:
         options = _WrappedToolOptions.model_validate(

@@ -39,6 +39,7 @@ QUERY_TOOL: Final = "query_command_status"
 CONTENT_BYTES_MAX: Final = 1_048_576
 TITLE_CHARS_MAX: Final = 200
 WAIT_S_MAX: Final = 20
+REASON: Final = "reason"
 REQUEST_ID: Final = "request_id"
 REQUEST_ID_CHARS_MAX: Final = 200
 REQUEST_ID_META_KEYS: Final = (f"remit/{REQUEST_ID}", REQUEST_ID)
@@ -407,14 +408,22 @@ class QueryCommandStatus(StrictArguments):
 A = TypeVar("A", bound=StrictArguments)
 
 
-def parse_arguments(model: type[A], given: Mapping[str, Any]) -> A:
+def parse_arguments(model: type[A], given: Mapping[str, Any], *, is_proposal: bool = False) -> A:
     """Normalize and validate the arguments of a call. Raises GatewayRefused."""
     arguments = normalize_arguments(model, given)
     check_nesting(arguments)
     try:
         return model.model_validate(arguments)
     except ValidationError as error:
-        raise GatewayRefused(explain_validation_error(error, input_schema(model)["properties"])) from None
+        properties = input_schema(model)["properties"]
+        if is_proposal:
+            properties = with_proposal_options(properties)
+        raise GatewayRefused(explain_validation_error(error, properties)) from None
+
+
+def with_proposal_options(properties: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the names that every proposal takes. They are removed before validation, but a refusal must list them."""
+    return {**properties, **{name: {} for name in (REQUEST_ID, REASON) if name not in properties}}
 
 
 def check_nesting(arguments: Mapping[str, Any]) -> None:

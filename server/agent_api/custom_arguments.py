@@ -24,6 +24,7 @@ from server.agent_api.arguments import (
     explain_validation_error,
     input_schema,
     normalize_arguments,
+    with_proposal_options,
 )
 from server.agent_api.errors import GatewayRefused, standard_refusal
 
@@ -97,7 +98,7 @@ class CustomArguments:
                     options = ProposalOptions.model_validate(self._defaults | rest)
                     return options, self._model.model_validate_json(json.dumps(own))
                 except ValidationError as error:
-                    found = explain_validation_error(error, self.schema["properties"])
+                    found = explain_validation_error(error, with_proposal_options(self.schema["properties"]))
         except UserCodeError:
             fix = "The intent could not validate these arguments. An operator can find the cause in Remit's log."
             found = standard_refusal("invalid_argument", fix=fix)

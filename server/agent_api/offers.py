@@ -49,7 +49,7 @@ class ProposeTool:
 
 def _built_in_tool(text: ToolText, model: type[A], proposal: Callable[[A], Proposal]) -> ProposeTool:
     def build_proposal_call(given: Mapping[str, Any]) -> ProposalCall:
-        arguments = parse_arguments(model, given)
+        arguments = parse_arguments(model, given, is_proposal=True)
         return ProposalCall(proposal(arguments), arguments.wait_seconds, arguments.preview)
 
     return ProposeTool(text, partial(normalize_arguments, model), build_proposal_call)

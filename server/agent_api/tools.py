@@ -37,7 +37,7 @@ from server.agent_api._plans import PlanTool, authorize_plan
 from server.agent_api._publish_call import publish_call
 from server.agent_api._read_arguments import normalize_read
 from server.agent_api._reads import ReadService
-from server.agent_api._reason import REASON, has_own_reason, parse_reason, with_reason
+from server.agent_api._reason import has_own_reason, parse_reason, with_reason
 from server.agent_api._recurring_calls import RecurringCalls
 from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._request_ids import chosen_request_id, has_own_request_id, parse_request_id, with_request_id
@@ -48,6 +48,7 @@ from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_note, w
 from server.agent_api._waiting import UNATTENDED_WAIT_S, ContinueAsTask, DeliveredLinks, is_before_approval, next_step
 from server.agent_api._wrapped import WRAPPED_TOO, WrappedProposeTool, WrappedQueryTool, server_instructions
 from server.agent_api.arguments import (
+    REASON,
     REQUEST_ID,
     UNTIL_DONE_S,
     QueryCommandStatus,

@@ -38,6 +38,7 @@ from server._approvals.new_preview import can_unguard_changes, new_preview_obsta
 from server._approvals.notes import approval_notes
 from server._approvals.recheck import is_outdated, recheck_diff
 from server._approvals.revisions import RevisionComparison, compare_with_rejected
+from server._approvals.rule_suspension import suspension_warning
 from server._approvals.undo_outlook import with_undo_outlook
 from server._history.event_text import format_value
 from server._history.lookup import find_review, find_status, saga_of
@@ -214,6 +215,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         **news,
         risks=await asyncio.to_thread(risks_of, shown),
         notes=notes_of(shown),
+        suspension=await suspension_warning(visit.at, shown.saga.root),
         obstacle=obstacle,
         change=await change_shown(shown),
         calls=calls,

@@ -29,6 +29,8 @@ LEAVE_S: Final = 2.0
 _SYSTEMS: Final = frozenset({"github", "intent", "mail", "monitoring", "notify", "publications", "service", "site"})
 _COMMON: Final = _SYSTEMS | {"alerts", "engine", "gateway", "limits", "links", "policy", "window"}
 """The sections that should be the same on every worker."""
+_OFFERED_PARTS: Final = ("[intent]", "[service]", "[site]", "intent definitions")
+"""The parts that decide which tools agents get."""
 _PER_HOST: Final = frozenset({"file", "jwks", "slots", "concurrent", "drain_s"})
 
 log = logging.getLogger("remit.server")
@@ -89,6 +91,15 @@ def configuration_digests(at: Installation) -> dict[str, str]:
     if config.uses_postgresql and (config.settings.intent or sharing.local_files(config.home)):
         parts[sharing.KEY_FILE] = (sharing.read_key(config.home) or b"").hex()
     return {name: workers.short_digest(_without_host_settings(value)) for name, value in parts.items()}
+
+
+async def has_unloaded_systems(at: Installation) -> bool:
+    """Whether a running worker has loaded other systems or tools than the configuration has now."""
+    running = await at.store.read(lambda conn: workers.live_workers(conn, at.clock.now_ms()))
+    if not running:
+        return False
+    current = configuration_digests(at)
+    return any(each.configuration.get(part) != current[part] for each in running for part in _OFFERED_PARTS)
 
 
 def _without_host_settings(value: Any) -> Any:

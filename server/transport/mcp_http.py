@@ -189,7 +189,10 @@ class McpRequestGuard:
         require_method(request, "POST")
         await self._reject_misplaced_tokens(request)
         capability = scope[CAPABILITY] = await self._authenticate(request)
-        _check_request_headers(request)
+        if "accept" not in request.headers:
+            # Such a client accepts any type (RFC 9110, section 12.5.1), but the MCP SDK would refuse it.
+            scope["headers"] = [*scope["headers"], (b"accept", b"*/*")]
+        _check_request_headers(Request(scope))
         with self._concurrency_slot(capability.claims.sub):
             async with self._body_within_memory_budget(request, MESSAGE_BYTES_MAX, BODY_S_MAX) as body:
                 try:

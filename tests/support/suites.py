@@ -46,6 +46,7 @@ SLOW = (
     "tests/integration/test_lossy_reads.py",
     "tests/integration/test_new_previews.py",
     "tests/integration/test_processes.py",
+    "tests/integration/test_request_advice.py",
     "tests/integration/test_request_ids.py",
     "tests/integration/test_respelled_requests.py",
     "tests/matrix/",

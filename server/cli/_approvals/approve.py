@@ -281,6 +281,7 @@ async def _render_proposal(
     from server._access.freezes import restrictions_blocking
     from server._approvals import approvals
     from server._approvals.revisions import compare_with_rejected
+    from server._approvals.rule_suspension import suspension_warning
     from server._approvals.undo_outlook import with_undo_outlook
     from server.cli._access.freeze import format_restrictions
     from server.cli._approvals.view import render_approval
@@ -292,7 +293,11 @@ async def _render_proposal(
         shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision, run_at_ms=run_at_ms
     )
     screen += format_restrictions(await restrictions_blocking(at, shown.saga))
-    return shown.document() | ({"revises": revision.document()} if revision else {}), screen
+    document = shown.document() | ({"revises": revision.document()} if revision else {})
+    if suspension := await suspension_warning(at, shown.saga.root):
+        screen.append(text_line(f"{suspension}\n", "yellow"))
+        document["if_rejected"] = suspension
+    return document, screen
 
 
 def _hash_needed(command: str, content_hash: str, options: str) -> CommandFailed:

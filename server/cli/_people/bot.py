@@ -61,6 +61,10 @@ UploadMib = Annotated[
         min=0, max=1_000_000, help="Maximum MiB of pictures that it may upload in 24 hours. A new bot has 500."
     ),
 ]
+_RESTART_NOTE: Final = (
+    "The running Remit has not loaded the latest changes to its systems, so the bot may not get all their tools yet. "
+    "Stop `remit up` and start it again, or run `remit service restart`."
+)
 _ISSUER_START_S: Final = 60
 _ISSUER_POLL_S: Final = 0.1
 _ADD_SECTIONS: Final = {
@@ -114,6 +118,7 @@ def add(
     from server._people.bot_quotas import BotQuotas
     from server._people.bots import prepare_new_bot
     from server._people.webhooks import WebhookOptions
+    from server.jobs.presence import has_unloaded_systems
 
     receiver = None
     if webhook is not None:
@@ -139,7 +144,7 @@ def add(
         )
         await check_table_option(at, change.bot.limits.writes)
         result = await _sign_and_apply(who, change)
-        _show_credentials(at, change, result, Output(as_json))
+        _show_credentials(at, change, result, Output(as_json), needs_restart=await has_unloaded_systems(at))
         if change.endpoint_keys or not as_json:
             Output(as_json=False).note(with_home(await _next_step(at, change), home))
 
@@ -286,7 +291,9 @@ def _document(at: Installation, found: Bot) -> dict[str, Any]:
     }
 
 
-def _show_credentials(at: Installation, change: BotChange, result: BotResult, output: Output) -> None:
+def _show_credentials(
+    at: Installation, change: BotChange, result: BotResult, output: Output, *, needs_restart: bool = False
+) -> None:
     from capabilities._client_keys import KEY_VARIABLE
     from server._people.bot_quotas import describe_quotas
     from server._people.bot_sign_in import as_variables, sign_in_urls
@@ -302,12 +309,16 @@ def _show_credentials(at: Installation, change: BotChange, result: BotResult, ou
         values["private_key"] = result.private_key
     for_receiver = change.webhook.shown if change.webhook else {}
     values |= for_receiver
+    notes = list(change.notes)
+    if needs_restart:
+        notes.append(_RESTART_NOTE)
     if output.as_json:
-        output.show(_document(at, found) | values | {"notes": list(change.notes)})
+        output.show(_document(at, found) | values | {"notes": notes})
         return
-    output.note(f"{found.name} belongs to {found.owner}, and can use {describe_bot(at, found)}.")
+    when = " after a restart" if needs_restart else ""
+    output.note(f"{found.name} belongs to {found.owner}, and can use {describe_bot(at, found)}{when}.")
     output.note(describe_quotas(settings, found.client, found.decision.uses_max))
-    for note in change.notes:
+    for note in notes:
         output.note(note)
     if change.webhook:
         test = advice_with_home(f"To check, run `remit webhook test {found.name}`.")

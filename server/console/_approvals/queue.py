@@ -159,7 +159,7 @@ async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScre
     if size > ARGUMENT_CHARS_MAX or (shown.live and shown.has_shortened_diff()):
         return "It is too long for this list."
     revision = await compare_with_rejected(visit.at, shown)
-    return "An earlier version was sent back." if revision and revision.same_object else ""
+    return f"An earlier version was {revision.decision}." if revision and revision.same_object else ""
 
 
 async def selected_views(

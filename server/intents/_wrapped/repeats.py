@@ -26,6 +26,7 @@ from server.intents.declared.models import ToolArguments
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 
 _UPDATES: Final = ("PUT", "PATCH", "DELETE")
+_NAME_WORDS_MAX: Final = 3
 
 
 def with_repeats(entry: CatalogEntry, intent: Intent, tool: WrappedTool | None, *, is_on: bool) -> CatalogEntry:
@@ -56,7 +57,18 @@ def _call_objects(intent: Intent, tool: WrappedTool, proposal: Proposal) -> tupl
         return tuple(hashes)
     if intent.title is None or not arguments or tool.runs_each_time:
         return ()
-    return (title_hash(proposal.intent, proposal.site, intent.title(ToolArguments(arguments=arguments))),)
+    title = intent.title(ToolArguments(arguments=arguments))
+    return (title_hash(proposal.intent, proposal.site, title, _without_prose(arguments)),)
+
+
+def _without_prose(value: Any) -> Any:
+    """Blank the running texts, which a revision rewords. Any other value may say whom or what the call is for."""
+    if isinstance(value, Mapping):
+        return {name: _without_prose(each) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_without_prose(each) for each in value]
+    is_prose = isinstance(value, str) and len(value.split()) > _NAME_WORDS_MAX and "@" not in value
+    return "" if is_prose else value
 
 
 def _object_names(tool: WrappedTool, arguments: Mapping[str, Any]) -> Iterator[Any]:

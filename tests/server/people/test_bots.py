@@ -3,12 +3,15 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
+from execution.store._fleet import workers
+from execution.store._fleet.workers import Heartbeat
 from server._people.bots import describe_bot, require_bot
 from server.app import open_installation
 from server.cli._run.shared_server.messages import next_steps
 from server.configuration._client_secrets import is_current_secret
 from server.configuration.loader import load_config
 from server.jobs._bot_reminders import bot_alerts
+from server.jobs.presence import configuration_digests
 from tests.server.people.conftest import editing
 from tests.testbeds.bots import GRANT, token_endpoint, token_form
 
@@ -27,6 +30,30 @@ async def test_the_owner_is_reminded_once_a_day_in_the_last_week(team):
     assert list(map(len, found)) == [0, 1, 0, 1, 0]
     assert found[1][0].summary.startswith("dan")
     assert "remit bot renew sync" in found[1][0].lines[0]
+
+
+async def test_adding_a_bot_says_if_the_running_server_has_not_loaded_the_systems(team):
+    async def needs_restart(name, configuration):
+        now_ms = team.at.clock.now_ms()
+        running = Heartbeat(
+            id="other",
+            host="h",
+            pid=1,
+            version="1",
+            running=0,
+            slots=1,
+            draining=False,
+            configuration=configuration,
+            started_at_ms=now_ms,
+            seen_at_ms=now_ms,
+        )
+        await team.at.store.transact(lambda conn: workers.record(conn, running), locks=workers.LOCKS)
+        added = await team.desk.asks("bot", "add", name, "--owner", "dan", *SCOPE)
+        return any("has not loaded" in note for note in added.document["notes"])
+
+    loaded = configuration_digests(team.at)
+    assert not await needs_restart("first", loaded)
+    assert await needs_restart("second", loaded | {"[intent]": "before the wrap"})
 
 
 async def test_the_owner_sees_the_reminder_and_removing_them_ends_the_bot(team, monkeypatch):

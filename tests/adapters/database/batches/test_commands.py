@@ -58,6 +58,19 @@ async def test_a_cancel_stops_a_change_and_its_undo_after_the_current_batch(lite
         assert (undo["state"], total(lite)) == ("SUCCESS", 0)
 
 
+async def test_the_rest_of_a_stopped_change_is_proposed_under_the_same_request_id(lite, tmp_path):
+    async with stock(lite, tmp_path) as agent:
+        change = await agent.propose(TOOL, CHANGE, request_id="T-1")
+        async with during_batch(agent, change, 1):
+            await operator(agent, "cancel", change["command_id"], "--reason", "not now")
+        assert "only the rest" in (await agent.ended(change))["fix"]
+        remaining = arguments("UPDATE item SET n = n + 1 WHERE n = 0")
+        remaining["statements"][0]["rows"] = ROWS - SIZE
+        rest = await agent.propose(TOOL, remaining, request_id="T-1")
+        assert "has run in part" in await agent.page(rest)
+        assert ((await agent.approve(rest))["state"], total(lite)) == ("SUCCESS", ROWS)
+
+
 @pytest.mark.parametrize("way", ["hold", "freeze"])
 async def test_a_pause_takes_effect_after_the_current_batch(lite, tmp_path, way):
     async with stock(lite, tmp_path) as agent:
