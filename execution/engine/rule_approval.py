@@ -180,8 +180,8 @@ def _matching_rules(
         or _order_needs_person(conn, leased)
         or _retry_needs_person(conn, leased.saga.root, began_ms())
         or _other_object_needs_person(conn, leased.saga, request)
-        or _correction_needs_person(conn, leased.saga.root)
         or _continuation_needs_person(leased.saga.root)
+        or _correction_needs_person(conn, leased.saga.root)
         or _same_values_need_person(conn, leased.saga.root, began_ms())
     )
     if reason_for_person:

@@ -29,7 +29,7 @@ async def notes(tmp_path, server):
     desk = WrapDesk(tmp_path / "home")
     await desk.wrapped("notes", command=server.command)
     desk.edit("notes", "save", unknown="text == 'timeout'")
-    desk.edit("notes", "drop", key="text")
+    desk.edit("notes", "drop", key="text", unknown="text == 'timeout'")
     return desk
 
 
@@ -113,7 +113,7 @@ async def test_a_request_without_an_effect_is_proposed_again_as_its_status_says(
     shop.settings.write_text(tomlkit.dumps(hurried))
     async with connected(shop) as agent:
         expired = await agent.ended(await agent.propose("shop_sql", CREDIT, **TICKET))
-        assert expired["error_code"] == "approval_expired"
+        assert "it can be proposed again" in expired["say_to_user"]
     shop.settings.write_text(written)
 
     async with connected(shop) as agent:
@@ -142,6 +142,17 @@ async def test_a_request_without_an_effect_is_proposed_again_as_its_status_says(
         assert "propose it again" in (await agent.approve(outdated))["fix"]
         assert (await agent.run("shop_sql", OTHER_CREDIT, **TICKET))["state"] == "SUCCESS"
     assert shop.credit() == 107
+
+
+async def test_a_plan_that_failed_without_an_effect_is_tried_again(shop):
+    calls = (call("shop_sql", **CLEAN_UP), call("shop_sql", **CREDIT))
+    async with connected(shop) as agent:
+        waiting = await agent.plan(*calls, **TICKET)
+        shop.sql("UPDATE customer SET credit = 100")
+        failed = await agent.approve(waiting)
+        assert "`repeat_of` to this command_id" in failed["fix"]
+        assert (await agent.run_plan(*calls, repeat_of=failed["command_id"], **TICKET))["state"] == "SUCCESS"
+    assert shop.credit() == 105
 
 
 async def test_the_calls_of_a_plan_whose_undo_was_refused_are_undone_one_by_one(shop):

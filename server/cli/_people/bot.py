@@ -144,9 +144,10 @@ def add(
         )
         await check_table_option(at, change.bot.limits.writes)
         result = await _sign_and_apply(who, change)
-        _show_credentials(at, change, result, Output(as_json), needs_restart=await has_unloaded_systems(at))
+        needs_restart = await has_unloaded_systems(at)
+        _show_credentials(at, change, result, Output(as_json), needs_restart=needs_restart)
         if change.endpoint_keys or not as_json:
-            Output(as_json=False).note(with_home(await _next_step(at, change), home))
+            Output(as_json=False).note(with_home(await _next_step(at, change, needs_restart=needs_restart), home))
 
     with_installation(home, run_add)
 
@@ -335,7 +336,7 @@ def _show_credentials(
         output.note(line)
 
 
-async def _next_step(at: Installation, change: BotChange) -> str:
+async def _next_step(at: Installation, change: BotChange, *, needs_restart: bool) -> str:
     """The first bot enables the token endpoint. This waits for a running `remit up` to start it, as a script needs."""
     from server.cli._run.up_servers import is_up_running
 
@@ -346,6 +347,8 @@ async def _next_step(at: Installation, change: BotChange) -> str:
         )
     if change.endpoint_keys and not await _token_endpoint_starts(at):
         return "The running `remit up` has not started the token endpoint. Check its output, and restart it."
+    if needs_restart:
+        return "Next, restart Remit, and then start your pipeline with these credentials."
     return "Remit is running. Next, start your pipeline with these credentials."
 
 
