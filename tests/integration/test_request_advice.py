@@ -29,7 +29,7 @@ async def notes(tmp_path, server):
     desk = WrapDesk(tmp_path / "home")
     await desk.wrapped("notes", command=server.command)
     desk.edit("notes", "save", unknown="text == 'timeout'")
-    desk.edit("notes", "drop", key="text", unknown="text == 'timeout'")
+    desk.edit("notes", "drop", key="text")
     return desk
 
 
@@ -84,26 +84,24 @@ async def test_a_call_that_returned_an_error_is_resent_or_corrected_and_only_a_p
         corrected = await agent.propose("notes_save", {"text": "b"}, **TICKET)
         assert resent["command_id"] in corrected["approval"]["why_manual"]
         assert (await agent.approve(corrected))["state"] == "SUCCESS"
-
-        await agent.run("notes_drop", {"text": "k", "error": "locked"}, **TICKET)
-        refused = await agent.propose("notes_drop", {"text": "k"}, **TICKET)
-        done = await agent.run("notes_drop", {"text": "k"}, **advised_options(refused["fix"]), **TICKET)
-        assert done["state"] == "SUCCESS"
-    assert sent(server) == ["full", "full", "b", "k/locked", "k"]
+    assert sent(server) == ["full", "full", "b"]
 
 
-async def test_a_request_in_review_waits_for_the_ruling_and_is_then_corrected(notes, server):
+@pytest.mark.parametrize("name", ["notes_save", "notes_drop"], ids=["no key", "declared key"])
+async def test_a_request_in_review_waits_for_the_ruling_and_is_then_corrected(notes, server, name):
     async with connected(notes) as agent:
-        unknown = await agent.run("notes_save", {"error": "timeout"}, **TICKET)
-        refused = await agent.propose("notes_save", {"text": "a"}, **TICKET)
+        unknown = await agent.run(name, {"text": "a", "error": "timeout"}, **TICKET)
+        refused = await agent.propose(name, {"text": "a"}, **TICKET)
         assert (unknown["state"], "wait until it has ended" in refused["fix"]) == ("NEEDS_REVIEW", True)
         (review,) = (await notes.asks("review", "ls")).document["reviews"]
         assert (await notes.asks("review", "rule", review["review_id"], "abandon", "--reason", "unclear")).code == 0
         await agent.ended(unknown)
-        correction = await agent.propose("notes_save", {"text": "a"}, **TICKET)
+        correction = await agent.propose(name, {"text": "a"}, **TICKET)
+        if name == "notes_drop":
+            correction = await agent.propose(name, {"text": "a"}, revision=correction["next_version"], **TICKET)
         assert unknown["command_id"] in await agent.page(correction)
         assert (await agent.approve(correction))["state"] == "SUCCESS"
-    assert sent(server) == ["timeout", "a"]
+    assert sent(server) == ["a/timeout", "a"]
 
 
 async def test_a_request_without_an_effect_is_proposed_again_as_its_status_says(shop):
