@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     )
     from execution.core._calls.batches import Progress
     from execution.core._calls.changes import Change, ChangeAction, ChangeList, DecimalText
+    from execution.core._calls.footprint import FieldUse, Footprint
     from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core.outcomes import (
         Absent,
@@ -112,8 +113,10 @@ __all__ = [
     "Fact",
     "Failed",
     "FailureClass",
+    "FieldUse",
     "FileError",
     "Followed",
+    "Footprint",
     "Foreign",
     "HttpSystem",
     "InProgress",
@@ -189,6 +192,7 @@ _MODULES = (
     "adapters.transport.network",
     "adapters.transport.http",
     "execution.store._drivers.libpq",
+    "execution.core._calls.footprint",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

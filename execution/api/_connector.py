@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
-from typing import Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from pydantic import BaseModel
 
@@ -12,6 +12,9 @@ from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
 from execution.core._calls.batches import Progress
 from execution.core._calls.changes import ChangeList
 from execution.core._plans.readiness import Startup
+
+if TYPE_CHECKING:  # only previews need it
+    from execution.core._calls.footprint import Footprint
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
@@ -106,6 +109,8 @@ class Preview:
             the write's own `timeout_s`, Remit journals it as the deadline, and `apply` gets it as `call.timeout_s`.
         undo_limits: Sentences on what an undo will or may fail to restore. The page and the agent's status then do not
             say that the write can be undone. They must not quote the system's content.
+        footprint: The fields that the write reads and sets. With it, a write that other commands have outdated is
+            previewed again instead of failing. It is not needed at the stage "write".
     """
 
     changes: ChangeList
@@ -122,6 +127,7 @@ class Preview:
     difference: str = ""
     timeout_s: float = 0.0
     undo_limits: str = ""
+    footprint: Footprint | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True)

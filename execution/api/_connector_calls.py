@@ -300,6 +300,7 @@ class ConnectorBinding(BoundIntent):
             # The write needs the exact state, so it is not masked. `_preview_problem` has refused one with a secret.
             state_json=canonical(preview.state),
             facts_json=mask_secrets(canonical(dict(preview.facts)), secrets),
+            packed_footprint=self._packed_footprint(call, preview),
         )
         if preview.former_state not in (None, preview.state):
             data = replace(data, former_state_json=canonical(preview.former_state))
@@ -327,6 +328,13 @@ class ConnectorBinding(BoundIntent):
             data = replace(data, outlook_json=canonical(asdict(UndoOutlook(kind="undoable", note=note))))
         changes = replace(changes, target=self.connector.target(call.settings))
         return show_changes(call, changes, fields=data.stored())
+
+    def _packed_footprint(self, call: Call[Any, Any], preview: Preview) -> str | None:
+        if preview.footprint is None or preview.in_batches:
+            return None
+        from execution.core._calls.footprint import pack_footprint  # only workers get here
+
+        return pack_footprint(preview.footprint, self.intent.name, call.place)
 
     def _warning(self, call: Call[Any, Any], preview: Preview) -> str:
         if self.operation is not self.write:

@@ -10,6 +10,7 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.rounds import both
 from adapters._database.connection.session import Session
 from adapters._database.markers import Marker, Record, claimed
+from adapters._database.preview.footprint import undo_footprint
 from adapters._database.preview.masked_values import page_salt
 from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
 from adapters._database.preview.reversibility import REVERSE
@@ -80,6 +81,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
         ),
         is_provisional=reversal.is_provisional,
         memo=UNDO_GUARD.memo(scope),
+        footprint=undo_footprint(changes),
     )
 
 

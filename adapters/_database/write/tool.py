@@ -14,6 +14,7 @@ from adapters._database.connection.rounds import ask_all, both
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.earlier_calls import after_earlier_calls
+from adapters._database.preview.footprint import footprint_of
 from adapters._database.preview.forecast import Forecast, describe, forecast
 from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked
@@ -65,6 +66,8 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     shown = describe(with_findings, earlier, is_brief=is_brief)
     shown = replace(shown, state=found.signed_state, former_state=found.state)
     shown = _with_memo(shown, found, pinning)
+    if call.stage != "write":
+        shown = replace(shown, footprint=footprint_of(found))
     former = await former_forecast(call.client, call.args.statements, earlier, call.planned["written"])
     if former := former or found.without_nullable_keys:
         shown = replace(shown, former_state=former.state)

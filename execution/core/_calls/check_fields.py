@@ -69,6 +69,8 @@ ALL_CHANGES_FIELD: Final = "remit_all_changes"
 """Every change with its values, compressed, if the diff does not show them all."""
 MEMO_FIELD: Final = "remit_memo"
 """The memo of a connector's preview, compressed."""
+FOOTPRINT_FIELD: Final = "remit_footprint"
+"""The footprint of a connector's preview, as compressed digests."""
 TIMEOUT_FIELD: Final = "remit_timeout_s"
 """The seconds that a connector's preview asked for its write, if they exceed the write's own timeout."""
 DIFFERENCE_FIELD: Final = "remit_difference"
@@ -126,6 +128,7 @@ class PreviewData:
     state_parts_json: str | None = _stored_as(STATE_PARTS_FIELD)
     startup_json: str | None = _stored_as(STARTUP_FIELD)
     packed_memo: str | None = _stored_as(MEMO_FIELD)
+    packed_footprint: str | None = _stored_as(FOOTPRINT_FIELD)
     timeout_s: int | None = _stored_as(TIMEOUT_FIELD)
     is_in_batches: bool | None = _stored_as(BATCHES_FIELD)
 
