@@ -19,8 +19,10 @@ from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
 from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
 from execution.core._calls.check_fields import PreviewData
+from execution.core._calls.footprint import previewed_write
 from execution.core._decisions.apply import record_message
 from execution.core._decisions.schedules import signed_renewal_ms
+from execution.core._decisions.stale_approvals import outdated_by
 from execution.core._plans.groups import (
     APPROVAL_SUFFIX,
     GroupLink,
@@ -39,6 +41,7 @@ from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._group_preview import CHANGED, NOTHING_READ, Preview
+from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._renewals import offer_renewal, with_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_proposer, is_withdrawn, matches_shown_text
@@ -52,6 +55,7 @@ from execution.store.incarnation import expiry_clock_ms
 _DIFFERS: Final = "it differs from what the approver of the plan saw"
 _READ_DIFFERS: Final = "a check has read something else than the approver of the plan saw"
 _NOT_FORESEEN: Final = "its effect depends on earlier calls, and is not what the plan's page could show"
+_OWN_CHANGE: Final = "another command has changed the same values since"
 _STOPPED: Final = "the plan was stopped"
 _DERIVED: Final = ("object_id", "title", "key_label")
 """The parameters that follow from the arguments and are never sent."""
@@ -87,14 +91,35 @@ async def approve_by_group(
     if why == _STOPPED:
         return await drive.commit(partial(_end_call, "cancelled", None))
     if evidence is not None and why is None:
-        why = "its own approval was withdrawn" if drive.saga.approvals else _coverage_problem(drive, evidence, request)
+        why = _why_asked_again(drive.saga) or _coverage_problem(drive, evidence, request)
         if why is None:
             return await drive.commit(partial(_approve, evidence, request, record))
+        if why == CHANGED and await _follows_own_change(drive, evidence):
+            why = _OWN_CHANGE
         if why == CHANGED:
             return await drive.commit(partial(_end_changed_call, request.command_id))
     request = await offer_renewal(drive, request)
     reason = f"The plan's approval does not cover this call: {why}."
     return await drive.commit(lambda draft: record(draft, replace(request, reason=reason)))
+
+
+def _why_asked_again(saga: SagaState) -> str | None:
+    if outdated_by(saga):
+        return _OWN_CHANGE
+    if saga.approvals:
+        return "its own approval was withdrawn"
+    return None
+
+
+async def _follows_own_change(leased: LeasedSaga, evidence: _Evidence) -> bool:
+    """Whether other commands are what has changed the call's objects since the plan's preview."""
+    previewed = previewed_write(leased.saga)
+    if previewed is None or evidence.link.rollback:
+        return False
+    signed = evidence.preview.receipts.get(previewed.gate.command_type)
+    if signed is None:
+        return False
+    return await find_own_change_in_plan(leased.env, evidence.group, signed, previewed.result) is not None
 
 
 async def verify_group_approval(drive: LeasedSaga) -> tuple[str | None, Guard | None]:

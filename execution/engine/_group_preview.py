@@ -86,11 +86,15 @@ class Preview:
 
 @dataclass(frozen=True, slots=True)
 class CallRefusal:
-    """The call at this position cannot run. `message` is the system's explanation."""
+    """The call at this position cannot run. `message` is the system's explanation.
+
+    differing: the signed result of a check and its present one, if that is the reason.
+    """
 
     position: int
     code: str
     message: str = ""
+    differing: tuple[Receipt, Receipt] | None = None
 
 
 async def preview_calls(
@@ -167,7 +171,7 @@ async def find_change(
             earlier = PreviewData.of(signed.data)
             latest = PreviewData.of(real.data)
             if not same_finding(signed, real):
-                return CallRefusal(position, CHANGED, latest.difference or "")
+                return CallRefusal(position, CHANGED, latest.difference or "", differing=(signed, real))
             is_only_shown = advisory and earlier.is_advisory
             if is_only_shown and outdated is None and earlier.diff != latest.diff:
                 outdated = CallRefusal(position, OTHER_DIFF)

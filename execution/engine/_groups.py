@@ -24,7 +24,7 @@ from execution.core._calls.readings import Readings
 from execution.core._calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
 from execution.core._decisions.apply import record_message, record_receipt, void_approvals
 from execution.core._decisions.group_ending import end_group
-from execution.core._decisions.stale_approvals import STALE
+from execution.core._decisions.stale_approvals import CHANGED_BY, STALE
 from execution.core._plans import groups
 from execution.core._plans.groups import (
     AdmitCall,
@@ -55,6 +55,7 @@ from execution.engine._group_preview import DAMAGED, CallRefusal, Preview, find_
 from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
 from execution.engine._group_waits import Holdup, find_holdup
 from execution.engine._long_previews import run_preview
+from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._readiness import attach_observation
 from execution.engine._two_approvers import lacks_second_approver
 from execution.engine.gates import _may_preview_again, _retry_unread_gate, retry_approval_request
@@ -108,6 +109,7 @@ async def preview_plan_again(leased: LeasedSaga, asking_id: str) -> Next | None:
     """Replace the previews of a plan that has not started. Return None if its approval can be requested now."""
     gate = leased.saga.find_part(groups.PREVIEW_GATE)
     assert gate is not None
+    began_at_ms = leased.env.clock.now_ms()
     previews = await run_preview(leased, asking_id, preview_calls(leased.env, leased.saga.root))
     if isinstance(previews, CannotTell):
         return await retry_approval_request(leased, asking_id, previews)
@@ -116,6 +118,7 @@ async def preview_plan_again(leased: LeasedSaga, asking_id: str) -> Next | None:
 
     def journal_result(draft: UnitOfWork) -> None:
         body = _store_previews(draft, gate.command_id, previews, salt_of(leased))
+        draft.set(gate.command_id, started_at_ms=began_at_ms)
         draft.note(gate.command_id, FactType.PREVIEWED_AGAIN, body)
 
     await leased.commit(journal_result, fold=False)
@@ -176,7 +179,12 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
         why = "taken_back"
     if why is not None:
         return await drive.commit(lambda draft: void_approvals(draft, "approval_invalid", scopes=[why]))
-    if (change := await run_preview(drive, gate_id, find_change(env, drive.saga.root, approval.subject))) is not None:
+    change = await run_preview(drive, gate_id, find_change(env, drive.saga.root, approval.subject))
+    if isinstance(change, CallRefusal) and change.differing is not None:
+        own = await find_own_change_in_plan(env, drive.saga, *change.differing)
+        if own is not None:
+            return await drive.commit(lambda draft: void_approvals(draft, CHANGED_BY + own.command_id))
+    if change is not None:
         return await _record_failed_preview(drive, gate_id, change)
     return await _make_move(drive, Progress(approval_id=approval.approval_id, signatures=approval.given))
 

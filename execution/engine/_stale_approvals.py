@@ -78,6 +78,7 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     others = {name: receipt for name, receipt in context.receipts.items() if name != gate.name}
     outdated = context.receipts.get(gate.name)
     is_waived = leased.saga.approvals[-1].reason == WAIVED
+    began_at_ms = leased.env.clock.now_ms()
     with waiving(outdated.data if outdated and is_waived else None):
         checking = leased.env.performer.check(gate, replace(context, receipts=others))
         result = await run_preview(leased, step_id, checking)
@@ -86,15 +87,16 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     if isinstance(result, Receipt):
         obstacle = await preview_limit_finding(leased.env, leased.saga.root, result)
         if obstacle is None:
-            await leased.commit(partial(_replace_result, row.command_id, result), fold=False)
+            await leased.commit(partial(_replace_result, row.command_id, result, began_at_ms), fold=False)
     else:
         # Other findings need a ruling, which the same check asks for just before the write.
         obstacle = next((each for each in result if each.is_final or each.code in gate.ends), None)
     return None if obstacle is None else await leased.commit(partial(_fail_command, step_id, obstacle))
 
 
-def _replace_result(gate_id: str, result: Receipt, draft: UnitOfWork) -> None:
+def _replace_result(gate_id: str, result: Receipt, began_at_ms: int, draft: UnitOfWork) -> None:
     record_receipt(draft, gate_id, result, verified=False)
+    draft.set(gate_id, started_at_ms=began_at_ms)
     draft.note(gate_id, FactType.PREVIEWED_AGAIN, {"receipt": receipt_json(result)})
 
 

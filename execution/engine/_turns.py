@@ -3,6 +3,9 @@
 A call checks its turn before it reads anything for its write, because an earlier call may still change what it would
 read. The fence checks again under a lock, so two workers cannot both find that it is their turn. A call that ends wakes
 the next ones, and polling covers for a lost wake-up. After a restore or a move, a plan's call also waits for its plan.
+
+A write with a footprint also waits for any agent's running write of the same objects. If such a write must be resent,
+it waits for nothing but those that are being sent, because earlier calls may be waiting for it.
 """
 
 from __future__ import annotations
@@ -13,12 +16,13 @@ from functools import partial
 from typing import Final
 
 from execution.core._calls.batches import runs_in_batches
+from execution.core._calls.footprint import previewed_write
 from execution.core._calls.order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
 from execution.core._decisions.apply import void_approvals
 from execution.core._plans.groups import is_awaiting_restore_review, link_of
 from execution.core.command import Command, DueSaga, SagaState
 from execution.core.next_action import Next, release_held_steps
-from execution.core.states import ApprovalState, Blocker, CommandKind
+from execution.core.states import ApprovalState, AttemptSettlement, Blocker, CommandKind
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
@@ -26,6 +30,7 @@ from execution.policy.approvers import rule_name
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import turns
 from execution.store._commands.registry import load_saga, load_saga_if
+from execution.store._objects import writers
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale
 
@@ -36,31 +41,56 @@ class TurnLost(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Turn:
-    """Whether a call may write now. `held_after` is the call of its selection that did not succeed."""
+    """Whether a call may write now.
+
+    held_after: the call of its selection that did not succeed.
+    objects, last_writes: those of its footprint, and what was last written to them.
+    follows_other_write: another command may have changed one of them since the preview.
+    """
 
     order: WriteOrder = WriteOrder.PARALLEL
     line: turns.Line = turns.Line()  # noqa: RUF009 (it is frozen)
     held_after: str | None = None
     in_batches: bool = False
+    objects: tuple[str, ...] = ()
+    last_writes: writers.LastWrites = writers.LastWrites()  # noqa: RUF009 (it is frozen)
+    follows_other_write: bool = False
+    is_resend: bool = False
 
     @property
     def is_now(self) -> bool:
         """Whether the call may go on to its fence."""
         return not self.line.ahead and self.held_after is None
 
-    def fence_guard(self, root: Command, other: Guard | None) -> Guard | None:
-        """Add the check of the turn to a fence's guard."""
+    def fence_guard(self, root: Command, other: Guard | None, now_ms: int) -> Guard | None:
+        """Add the check of the turn to a fence's guard, which also records the write under its objects."""
         if self.order is WriteOrder.PARALLEL:
             return other
 
         def guard(conn: Connection, unit: CommitUnit) -> None:
-            line = turns.read_line(conn, root, self.order, in_batches=self.in_batches)
+            line = self.read_line(conn, root)
             if line.ahead or turns.has_any_written(conn, self.line.rivals - line.rivals):
+                raise TurnLost(root.command_id)
+            if self.is_overtaken(root, conn):
                 raise TurnLost(root.command_id)
             if other is not None:
                 other(conn, unit)
+            if self.objects:
+                writers.record_write(conn, root, self.objects, self.last_writes, now_ms)
 
         return guard
+
+    def is_overtaken(self, root: Command, conn: Connection) -> bool:
+        """Whether a write of one of its objects has passed its fence since the turn was checked."""
+        if not self.objects:
+            return False
+        return writers.last_writes(conn, root.tenant, self.objects).positions != self.last_writes.positions
+
+    def read_line(self, conn: Connection, root: Command) -> turns.Line:
+        """Return the calls that go first because of the server's order."""
+        if self.is_resend:
+            return turns.Line()
+        return turns.read_line(conn, root, self.order, in_batches=self.in_batches)
 
     def fence_locks(self, root: Command) -> tuple[str, ...]:
         """Return the named locks that `fence_guard` needs."""
@@ -81,6 +111,13 @@ async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     return await env.store.hot(PrefetchingWork(partial(_read_turn, saga, order)))
 
 
+async def was_overtaken(env: WorkerContext, root: Command, turn: Turn) -> bool:
+    """Like `Turn.is_overtaken`, outside a fence. A command without a footprint needs no query."""
+    if not turn.objects:
+        return False
+    return await env.store.hot(partial(turn.is_overtaken, root))
+
+
 def _is_plan_paused(plan_id: str, conn: Connection) -> bool:
     """Whether the plan waits for its review after a restore. The calls of a stopped plan go on to be cancelled."""
     try:
@@ -91,9 +128,7 @@ def _is_plan_paused(plan_id: str, conn: Connection) -> bool:
 
 
 def _read_turn(saga: SagaState, order: WriteOrder, conn: Connection) -> Turn:
-    in_batches = runs_in_batches(saga)
-    line = turns.read_line(conn, saga.root, order, in_batches=in_batches)
-    turn = Turn(order=order, line=line, in_batches=in_batches)
+    turn = _read_turn_on_objects(conn, saga, Turn(order=order, in_batches=runs_in_batches(saga)))
     previous = _previous_in_selection(conn, saga)
     if previous is None:
         return turn
@@ -104,6 +139,28 @@ def _read_turn(saga: SagaState, order: WriteOrder, conn: Connection) -> Turn:
             return replace(turn, line=replace(turn.line, ahead=turn.line.ahead or (previous.root.command_id,)))
         case SelectionStep.HOLD:
             return replace(turn, held_after=previous.root.command_id)
+
+
+def _read_turn_on_objects(conn: Connection, saga: SagaState, turn: Turn) -> Turn:
+    """Add the calls ahead in the agent's line, and those that are writing the same objects."""
+    root = saga.root
+    previewed = previewed_write(saga)
+    if previewed is None:
+        return replace(turn, line=turn.read_line(conn, root))
+
+    is_resend = any(attempt.settlement is AttemptSettlement.OPEN for attempt in saga.attempts)
+    turn = replace(turn, objects=tuple(previewed.footprint.objects), is_resend=is_resend)
+    line = turn.read_line(conn, root)
+    if line.ahead:
+        return replace(turn, line=line)
+    last = writers.last_writes(conn, root.tenant, turn.objects)
+    holders = writers.holders(conn, root, last, is_resend=is_resend)
+    return replace(
+        turn,
+        line=replace(line, ahead=tuple(holders[:2])),
+        last_writes=last,
+        follows_other_write=last.has_other_since(root, previewed.began_at_ms),
+    )
 
 
 def _previous_in_selection(conn: Connection, saga: SagaState) -> SagaState | None:

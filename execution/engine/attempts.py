@@ -74,10 +74,11 @@ from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
 from execution.engine._context_switches import end_waiting_for_write
 from execution.engine._group_approval import verify_group_approval
 from execution.engine._long_previews import run_preview
+from execution.engine._own_changes import preview_after_own_change
 from execution.engine._renewals import renewed_until_ms, should_ask_again
 from execution.engine._revisions import void_if_revised
 from execution.engine._stale_approvals import void_if_stale, void_stale_approval
-from execution.engine._turns import Turn, TurnLost, check_turn, yield_turn
+from execution.engine._turns import Turn, TurnLost, check_turn, was_overtaken, yield_turn
 from execution.engine._two_approvers import check_second_approver
 from execution.engine._write_limits import OutsideAccess, command_limit_problem
 from execution.engine.conflict_diff import conflict_facts, with_facts
@@ -191,6 +192,9 @@ async def _prepare_and_send(leased: LeasedSaga, command_id: str) -> Next:
             return await _record_decision(leased, command_id, _reconcile_again("receipt_on_record"), None)
 
         turn = await check_turn(env, leased.saga)
+        next_action = await _renew_outdated_preview(leased, command_id, turn)
+        if next_action is not None:
+            return next_action
         if not turn.is_now:
             return await yield_turn(leased, command_id, turn)
 
@@ -206,6 +210,8 @@ async def _prepare_and_send(leased: LeasedSaga, command_id: str) -> Next:
         preparing = env.performer.prepare(build_request, leased.context(command_id))
         prepared = await run_preview(leased, command_id, preparing)
         if isinstance(prepared, Refused):
+            if await was_overtaken(env, leased.saga.root, turn):
+                continue  # the comparison may have seen that write
             # Any other refusal concerns only this command, and must not pause the whole system.
             if prepared.retry_after_s is not None or is_unavailable(prepared.code):
                 leased.report_to_throttle(command_id, prepared)
@@ -220,6 +226,24 @@ async def _prepare_and_send(leased: LeasedSaga, command_id: str) -> Next:
         if next_action is not None:
             return next_action
     return await _record_unsent(leased, command_id, Unsent(code=ErrorCode.SEND_BUDGET), None)
+
+
+async def _renew_outdated_preview(leased: LeasedSaga, command_id: str, turn: Turn) -> Next | None:
+    """Ask for approval of a new preview if other commands have changed the objects. Return None to go on.
+
+    A call that is held because of its selection gets here too, so that it does not return with an outdated preview.
+    """
+    if turn.line.ahead or not turn.follows_other_write:
+        return None
+    renewed = await preview_after_own_change(leased, command_id)
+    if not isinstance(renewed, CannotTell):
+        return renewed
+    failure = Refused(
+        failure=FailureClass.TRANSIENT, code=renewed.code, retry_after_s=renewed.retry_after_s, message=renewed.message
+    )
+    if is_unavailable(failure.code):
+        leased.report_to_throttle(command_id, failure)
+    return await _record_unsent(leased, command_id, failure, None)
 
 
 async def _probe_before_write(leased: LeasedSaga, command_id: str, action: Action[Ports]) -> Refused | None:
@@ -437,7 +461,7 @@ async def _commit_attempt_before_sending(
         await leased.commit(
             journal_attempt,
             fold=False,
-            guard=turn.fence_guard(leased.saga.root, guard),
+            guard=turn.fence_guard(leased.saga.root, guard, attempt.fenced_at_ms),
             locks=turn.fence_locks(leased.saga.root),
         )
     except UnknownCommit:

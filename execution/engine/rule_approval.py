@@ -9,6 +9,9 @@ written and rolls it back on failure. On PostgreSQL, where transactions overlap,
 * Budget: approvals by one rule take turns under a named lock. A fence spends nothing, so it needs no lock.
 * Revoking the rule: it runs alone, so it commits before a guard begins or after the guard's transaction ends.
 * Withdrawal: it changes the saga's root, so either it or the guarded unit is stale.
+
+A command's first approval is its reservation in the rule's budget. If other commands outdate its preview, the same rule
+may approve the recomputed one under that reservation (`_own_changes`).
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache, partial
-from typing import Final
+from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
@@ -28,6 +31,7 @@ from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
+from execution.core._decisions.stale_approvals import is_recomputed, outdated_by
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of
 from execution.core.command import Approval, Command, SagaState, parse_params
@@ -63,6 +67,10 @@ from execution.store.errors import FenceRefusalReason, FenceRefused
 REJECTION_MS: Final = 30 * 86_400_000
 """How long a rejection keeps rules from approving the same agent's calls of a wrapped tool."""
 _STOPPED_VALUES: Final = "Approval rules do not apply because an operator stopped a proposal with the same values."
+_NOT_RECOMPUTED: Final = (
+    "Another command has changed the same values since the first preview. "
+    "A rule approves again only its own updates that build on those values, such as `credit = credit + 5`."
+)
 Record = Callable[[UnitOfWork, Approval], None]
 """Adds an approval request to a unit of work."""
 
@@ -78,7 +86,7 @@ async def request_approval(drive: LeasedSaga, request: Approval, record: Record)
     for rule in rules:
         approval = replace(
             _request_with_rule_amount(drive, rule, request),
-            approval_id=rule_usage.reservation_id(rule.act.act_id, request.approval_id),
+            approval_id=_approval_id(drive.saga, rule, request),
             expires_at_ms=min(request.expires_at_ms, rule.terms.until_ms),
         )
         drive.rule = rule.act
@@ -99,6 +107,13 @@ async def request_approval(drive: LeasedSaga, request: Approval, record: Record)
     return await ask_person(drive, explained_request, record)
 
 
+def _approval_id(saga: SagaState, rule: ApprovalRule, request: Approval) -> str:
+    """Only the first approval gets an ID that counts against the rule's budget."""
+    if saga.approvals:
+        return request.approval_id
+    return rule_usage.reservation_id(rule.act.act_id, request.approval_id)
+
+
 def _request_with_rule_amount(leased: LeasedSaga, rule: ApprovalRule, request: Approval) -> Approval:
     """Keep the amount in a sealed subject, so that an erasure does not refill the rule's budget."""
     if SEALED not in leased.plan or not rule.terms.amount:
@@ -114,11 +129,20 @@ def _rule_mismatch(rule: ApprovalRule, leased: LeasedSaga, request: Approval, ap
     subject = full_subject(saga, request)
     if subject is None:
         return "the arguments are missing"
+    if saga.approvals and not _is_reserved(saga.approvals[0], rule, subject):
+        return "it did not approve the earlier preview with the same amount"
     if rule.terms.drafts and saves_draft(saga.root):
         # A command's hash also depends on the fields that it names, and the fence checks it. A rule has the site's.
         site_policy = leased.env.catalog.intents[leased.definition.intent].policy({"site": saga.root.site})
         subject = {**subject, "policy_hash": site_policy}
     return rule.out_of_scope_reason(saga, subject, approvers)
+
+
+def _is_reserved(first: Approval, rule: ApprovalRule, subject: dict[str, Any]) -> bool:
+    """Whether a command's first approval counts this subject's amount against the rule's budget."""
+    if rule_usage.rule_id_of(first.approval_id) != rule.act.act_id:
+        return False
+    return rule.counted_amount(first.subject) == rule.amount_of(subject)
 
 
 def _approve_by_rule(rule: ApprovalRule, request: Approval, record: Record, draft: UnitOfWork) -> None:
@@ -312,7 +336,9 @@ def _order_needs_person(conn: Connection, leased: LeasedSaga) -> str | None:
 
 def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
     """Return a reason if a rule would overrule an operator, even for a new revision of the proposal."""
-    if saga.approvals:
+    if not all(map(is_recomputed, saga.approvals)):
+        if outdated_by(saga):
+            return _NOT_RECOMPUTED
         return "Approval rules do not apply after an approval was withdrawn or became invalid."
     root = saga.root
     since_ms = 0
@@ -470,15 +496,17 @@ def _lapse_reason(conn: Connection, rule: ApprovalRule, now_ms: int) -> str | No
 
 
 async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | None]:
-    """If a validly signed rule covers the saga's first approval, return that approval's ID and the fence's guard.
+    """If a validly signed rule covers the saga's approval, return that approval's ID and the fence's guard.
 
     Otherwise return `(None, None)`. The fence then accepts only an approval that people have signed.
     """
     env = drive.env
-    approval = next(iter(drive.saga.approvals), None)  # a rule never gives a later one
+    approvals = drive.saga.approvals
+    # A rule gives a later approval only in place of its own, for a recomputed preview.
+    approval = next((each for each in approvals if not is_recomputed(each)), None)
     if approval is None or rule_name(approval) is None or not matches_shown_text(approval):
         return None, None
-    rule_id = rule_usage.rule_id_of(approval.approval_id) or ""
+    rule_id = rule_usage.rule_id_of(approvals[0].approval_id) or ""
     if drive.rule is None or drive.rule.act_id != rule_id:
         drive.rule = await env.store.read_for_fence(partial(acts.find, act_id=rule_id))
     for rule in parse_rules(drive.rule):

@@ -7,6 +7,7 @@ from dataclasses import replace
 from execution.catalog import Catalog
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.order import WriteOrder, held_after
+from execution.core._decisions.stale_approvals import outdated_by
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker
 from execution.proposal import CommandView
@@ -23,6 +24,10 @@ _UNSETTLED = (
     "The earlier call {} was sent, and its outcome is not known yet. "
     "This call runs once Remit has found that out or has opened a review."
 )
+_PREVIEWED_AGAIN = (
+    "Another command changed the same values after the approval, so this one has a new preview, which needs a new "
+    "approval. It has written nothing yet. Do not propose it again."
+)
 
 
 def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
@@ -30,6 +35,8 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
     if earlier := held_after(saga):
         why = f"It was approved together with the earlier call {earlier}, which did not succeed, so it was held back."
         return view.with_notes(why)
+    if outdated_by(saga) and Blocker.AWAITING_APPROVAL in saga.root.blocked_by:
+        return view.with_notes(_PREVIEWED_AGAIN)
     order = catalog.write_order(saga.root)
     if view.state != Blocker.AWAITING_TURN or view.waiting_for is None or order is WriteOrder.PARALLEL:
         return view

@@ -11,7 +11,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import held_after
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
-from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
+from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched, outdated_by
 from execution.core._person import responsible_person
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core._principals import PERSON
@@ -59,7 +59,8 @@ def approval_notes(
     conn: Connection, saga: SagaState, now_ms: int, config: Config | None = None, unfinished: Unfinished | None = None
 ) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
-    notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
+    notes = _why_held(conn, saga) or _why_previewed_again(saga) or _why_asked_again(saga)
+    root = saga.root
     notes += _finished_batches(saga)
     notes += run_time_notes(saga)
     if config is not None:
@@ -161,6 +162,18 @@ def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
     if _runs_anyway(saga, change):
         effect = "If you approve, the call runs on the new content"
     return [f"{what} is out of date, because the value changed after it was made. {effect}."]
+
+
+def _why_previewed_again(saga: SagaState) -> list[str]:
+    other_id = outdated_by(saga)
+    if other_id is None:
+        return []
+    voided = next(each for each in reversed(saga.approvals) if each.state is ApprovalState.VOID)
+    names = " and ".join(name.removeprefix(PERSON) for name in (voided.decided_by or "").split())
+    return [
+        f"This was approved before, by {names}. The command {other_id} then changed the same values. "
+        "This preview is new, and shows them as they are now."
+    ]
 
 
 def _why_held(conn: Connection, saga: SagaState) -> list[str]:

@@ -1,6 +1,8 @@
 """A shop's database behind a plain `remit up`, with bots and a person who decides on their proposals."""
 
+import asyncio
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -10,10 +12,12 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from tests.repo.tree import ROOT
 from tests.support.desk import Desk
 from tests.support.ports import free_port
+from tests.support.sampling import sampled
 from tests.testbeds.child import Child
 from tests.testbeds.shared_server import SharedServer, is_listening
 
 EXAMPLES = ROOT / "examples/pipelines"
+WAIT_MAX_S = sampled(300, full=1_800)
 TABLES = """
 CREATE TABLE customer (id integer PRIMARY KEY, credit integer);
 CREATE TABLE voucher (id integer PRIMARY KEY, issued_by text, amount integer);
@@ -84,6 +88,16 @@ def new_shop(folder):
         wrapped = shop.desk.remit("wrap", "shop", "--database", str(folder / "shop.db"), "--yes")
         assert wrapped.code == 0, wrapped.stdout
         yield shop
+
+
+def commands_of(job):
+    return {int(number): command for number, command in re.findall(r"ticket (\d+) (\w+)\n", job.log.read_text())}
+
+
+async def until(condition):
+    async with asyncio.timeout(WAIT_MAX_S):
+        while not condition():  # noqa: ASYNC110 (waits for other processes)
+            await asyncio.sleep(0.05)
 
 
 def rows(path, statement):

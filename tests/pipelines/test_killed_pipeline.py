@@ -1,7 +1,6 @@
 """Each ticket has one effect and its outcome is heard, although the pipeline, Remit and the receiver are killed."""
 
 import asyncio
-import re
 import sys
 
 import pytest
@@ -9,13 +8,12 @@ import pytest
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.pipelines import ticket_job
-from tests.pipelines.shop import new_shop
+from tests.pipelines.shop import WAIT_MAX_S, commands_of, new_shop, until
 from tests.server.wrapping.conftest import QuickApprover
 from tests.support.sampling import sampled
 
 TICKETS = sampled(20, full=500)
 KILLS = sampled(1, full=4)
-WAIT_MAX_S = sampled(300, full=1_800)
 
 
 @pytest.fixture
@@ -28,16 +26,6 @@ def shop(tmp_path):
 
 def is_unwanted(number):
     return number % 9 == 4
-
-
-def commands_of(job):
-    return {int(number): command for number, command in re.findall(r"ticket (\d+) (\w+)\n", job.log.read_text())}
-
-
-async def until(condition):
-    async with asyncio.timeout(WAIT_MAX_S):
-        while not condition():  # noqa: ASYNC110 (waits for other processes)
-            await asyncio.sleep(0.05)
 
 
 async def run_job(bot, run, tickets):

@@ -9,6 +9,7 @@ from tests.support.sampling import sampled
 SLOW = (
     "tests/adapters/database/test_daily_words.py",
     "tests/adapters/database/test_history_keys.py",
+    "tests/adapters/database/test_turns.py",
     "tests/compat/",
     "tests/conformance/test_mcp_conformance.py",
     "tests/conformance/test_repository_faults.py",

@@ -7,15 +7,16 @@ primary key. `document` refers to the command's erasable document, so erasure fi
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from functools import cache
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, func, or_, select
+from sqlalchemy import Connection, bindparam, func, insert, literal_column, or_, select
 
 from execution.store import schema
 from execution.store._commands import artifacts, attachments
 from execution.store._commands.registry import ROOTS, C, PageCursor
-from execution.store._sql.statements import insert_missing
+from execution.store._sql.statements import CompiledQuery, fetch_each, insert_missing
 
 LOCKS: Final = ("name index",)
 NEWEST: Final = "~"
@@ -34,6 +35,17 @@ class Write(NamedTuple):
     def position(self) -> str:
         """A text that sorts by time."""
         return f"{self.at_ms:014}.{self.command_id}"
+
+
+class DatedWrite(NamedTuple):
+    """A write, and when its command ended."""
+
+    write: Write
+    completed_at_ms: int | None
+
+    def ended_before(self, at_ms: int) -> bool:
+        """Whether its command had ended before that time."""
+        return self.completed_at_ms is not None and self.completed_at_ms < at_ms
 
 
 class RootRow(NamedTuple):
@@ -83,6 +95,38 @@ def add(conn: Connection, tenant: str, write: Write, names: Collection[str], doc
     shared = {"document": owner, "command_id": write.command_id, "at_ms": write.at_ms}
     rows = [{"entry": _prefix(tenant, name) + write.position, **shared} for name in names]
     insert_missing(conn, schema.NAME_INDEX, rows)
+
+
+def add_unfinished(conn: Connection, tenant: str, write: Write, names: Collection[str], document: str | None) -> None:
+    """Like `add`, for a new write of a command that has not ended, and so cannot have been erased."""
+    owner = attachments.index_owner(document or write.command_id)
+    rows = [(_prefix(tenant, name) + write.position, owner, write.command_id, write.at_ms) for name in names]
+    _insert_query().write(conn, *rows)
+
+
+@cache
+def _insert_query() -> CompiledQuery:
+    columns = ("entry", "document", "command_id", "at_ms")
+    values = {column: bindparam(f"{column}_", type_=_ENTRY[column].type) for column in columns}
+    return CompiledQuery(insert(schema.NAME_INDEX).values(values), *(f"{column}_" for column in columns))
+
+
+def newest_writes(conn: Connection, tenant: str, names: Sequence[str], limit: int) -> list[list[DatedWrite]]:
+    """Return the newest writes of each name, in one round trip."""
+    prefixes = [_prefix(tenant, name) for name in names]
+    queries = [_newest_query(limit).bound(conn, prefix, prefix + NEWEST) for prefix in prefixes]
+    found = []
+    for rows in fetch_each(conn, queries):
+        found.append([DatedWrite(Write(at_ms, command_id), ended_ms) for at_ms, command_id, ended_ms in rows])
+    return found
+
+
+@cache
+def _newest_query(limit: int) -> CompiledQuery:
+    ended = select(C.completed_at_ms).where(C.command_id == _ENTRY.command_id).scalar_subquery()
+    wanted = select(_ENTRY.at_ms, _ENTRY.command_id, ended)
+    wanted = wanted.where(_ENTRY.entry > bindparam("first_"), _ENTRY.entry < bindparam("last_"))
+    return CompiledQuery(wanted.order_by(_ENTRY.entry.desc()).limit(literal_column(str(limit))), "first_", "last_")
 
 
 def find(conn: Connection, tenant: str, name: str, before: str, limit: int) -> list[Write]:

@@ -74,11 +74,12 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
             "ticket 7": [deletion["command_id"]],
             "message 1": [deletion["command_id"]],
         }
+        by_fences = await index_entries(operator.at)
         for settled_ms in (_name_index.SETTLED_MS, 0):
             monkeypatch.setattr(_name_index, "SETTLED_MS", settled_ms)
             found = {name: [each["command_id"] for each in await history(shop, name)] for name in expected}
             assert found == expected
-            assert bool(await index_entries(operator.at)) == (settled_ms == 0)
+            assert (await index_entries(operator.at) > by_fences) == (settled_ms == 0)
 
         undoing, undone = await history(shop, "customer 1")
         assert (undoing["undoes"], undone["undone_by"], undone["agent"]) == (note, undo, "agent:writer")

@@ -1,0 +1,203 @@
+"""Changes to the same rows take turns, and are previewed again after each other."""
+
+import asyncio
+import contextlib
+from unittest import mock
+
+from capabilities.keys import load_operator_key
+from execution.engine import orchestrator
+from execution.engine.attempts import execute
+from server._approvals import approvals
+from server._approvals.selection import Selection
+from server.app import open_installation
+from server.configuration.loader import load_config
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.writing import arguments
+from tests.support.connectors import call, connected
+from tests.support.database.writes import TOOL, home_for
+
+SCHEMA = """
+CREATE TABLE customer (id integer PRIMARY KEY, credit decimal(8, 2), bonus integer, updated_at timestamp NULL);
+CREATE TABLE entry (id integer PRIMARY KEY, amount integer);
+INSERT INTO customer VALUES (1, 0, 1, '2020-01-01 00:00:00'), (2, 0, 1, NULL);
+"""
+
+
+def credit(amount, customer=1):
+    return f"UPDATE customer SET credit = credit + {amount}, updated_at = CURRENT_TIMESTAMP WHERE id = {customer}"
+
+
+def balance(db):
+    return float(db.sql("SELECT credit FROM customer WHERE id = 1")[0][0])
+
+
+@contextlib.asynccontextmanager
+async def shop(db, folder, *, budget=0):
+    db.sql(SCHEMA)
+    desk = await asyncio.to_thread(home_for, db, folder)
+    if budget:
+        assert (await desk.asks("rule", "add", "credits", "--system", "shop.sql", "--count", str(budget))).code == 0
+    async with connected(desk, "--allow-rules", "--open", "20") as agent:
+        yield agent
+
+
+async def previewed_together(agent, *calls, meanwhile=lambda: None):
+    """Let the rule approve all the calls before the first one writes. Return their statuses afterwards."""
+    approved = asyncio.Queue()
+    released = asyncio.Event()
+
+    async def held(leased, command_id):
+        approved.put_nowait(command_id)
+        await leased.with_heartbeat(released.wait())
+        return await execute(leased, command_id)
+
+    sent = []
+    with mock.patch.object(orchestrator, "execute", held):
+        for statements in calls:
+            sent.append(await agent.send(f"propose_{TOOL}", {"arguments": arguments(*statements), "wait_seconds": 0}))
+            await asyncio.wait_for(approved.get(), 30)
+    meanwhile()
+    released.set()
+    return [await at_rest(agent, each) for each in sent]
+
+
+async def approve_together(desk, statuses):
+    key = load_operator_key(next(desk.home.glob("operators/*.pem")))
+    async with open_installation(load_config(desk.home)) as at:
+        selection = Selection(at)
+        for status in statuses:
+            shown = await approvals.load_pending_approval(at, status["command_id"])
+            await selection.approve(
+                shown, shown.approval.content_hash, key.name, approvals.sign_with_local_key(shown, key)
+            )
+
+
+async def at_rest(agent, status):
+    async with asyncio.timeout(120):
+        while True:
+            status = await agent.send("query_command_status", {"command_id": status["command_id"]})
+            if status["done"] or status["approval"]["state"] == "PENDING":
+                return status
+            await asyncio.sleep(0.02)
+
+
+@on_all_databases
+async def test_each_credit_counts_once_and_uses_the_budget_once(db, tmp_path):
+    logged = [credit(8), "INSERT INTO entry VALUES (1, 8)"]
+    async with shop(db, tmp_path, budget=4) as agent:
+        done = await previewed_together(agent, [credit(1.5)], [credit(2)], [credit(4), credit(16)], logged)
+        assert [(each["state"], each["approval"]["rule"]) for each in done] == [("SUCCESS", "credits")] * 4
+        assert balance(db) == 31.5
+        assert "budget" in (await agent.propose(TOOL, arguments(credit(32))))["approval"]["why_manual"]
+        assert (await agent.undo(done[-1]))["state"] == "SUCCESS"
+        assert (await agent.desk.asks("verify")).code == 0
+    assert (balance(db), db.sql("SELECT * FROM entry")) == (23.5, [])
+
+
+async def test_what_would_replace_another_command_s_value_goes_to_a_person(lite, tmp_path):
+    replacing = [
+        "UPDATE customer SET credit = 5 WHERE id = 1",
+        "UPDATE customer SET credit = max(credit, 100) WHERE id = 1",
+        "UPDATE customer SET credit = credit + (SELECT bonus FROM customer WHERE id = 2) WHERE id = 1",
+        "UPDATE customer SET credit = bonus + 7 WHERE id = 1",
+        "DELETE FROM customer WHERE id = 1",
+    ]
+    async with shop(lite, tmp_path, budget=9) as agent:
+        first, *waiting = await previewed_together(agent, [credit(5)], *([sql] for sql in replacing))
+        assert [each["state"] for each in waiting] == ["AWAITING_APPROVAL"] * len(replacing)
+        assert all("Another command" in each["approval"]["why_manual"] for each in waiting)
+        page = await agent.page(waiting[1])
+        assert all(text in page for text in ("-credit: 5", "+credit: 100", first["command_id"]))
+        assert balance(lite) == 5
+        assert (await agent.approve(waiting[1]))["state"] == "SUCCESS"
+    assert balance(lite) == 100
+
+
+@on_all_databases
+async def test_an_upsert_that_adds_is_approved_again(db, tmp_path):
+    def upsert(amount):
+        insert = f"INSERT INTO customer (id, credit) VALUES (1, {amount})"
+        if db.settings().kind in ("mysql", "mariadb"):
+            return [f"{insert} ON DUPLICATE KEY UPDATE credit = credit + {amount}"]
+        return [f"{insert} ON CONFLICT (id) DO UPDATE SET credit = customer.credit + excluded.credit"]
+
+    async with shop(db, tmp_path, budget=2) as agent:
+        done = await previewed_together(agent, upsert(1), upsert(2))
+    assert ([each["state"] for each in done], balance(db)) == (["SUCCESS"] * 2, 3)
+
+
+async def test_someone_else_s_edit_stops_a_write_also_between_remit_s_own(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent:
+        waiting = [await agent.propose(TOOL, arguments(credit(amount))) for amount in (100, 200, 300)]
+        await agent.run(TOOL, arguments(credit(1)))
+        await agent.run(TOOL, arguments(credit(2)))
+        lite.sql("UPDATE customer SET credit = 1 WHERE id = 1")  # a value that Remit has written too
+        assert (await agent.approve(waiting[0]))["error_code"] == "current_value_changed"
+        await agent.run(TOOL, arguments(credit(4)))
+        assert (await agent.approve(waiting[1]))["error_code"] == "current_value_changed"
+        lite.sql("UPDATE customer SET credit = 0 WHERE id = 1")
+        assert (await agent.approve(waiting[2]))["state"] == "SUCCESS"
+    assert balance(lite) == 300
+
+
+async def test_a_write_from_before_the_preview_explains_no_edit(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent:
+        await agent.run(TOOL, arguments(credit(5)))
+        lite.sql("UPDATE customer SET credit = 0 WHERE id = 1")
+        waiting = await agent.propose(TOOL, arguments(credit(7)))
+        await agent.run(TOOL, arguments("UPDATE customer SET bonus = 2 WHERE id = 1"))
+        lite.sql("UPDATE customer SET credit = 5 WHERE id = 1")
+        assert (await agent.approve(waiting))["error_code"] == "current_value_changed"
+
+
+async def test_an_edit_of_a_column_that_a_credit_reads_stops_it(lite, tmp_path):
+    async with shop(lite, tmp_path, budget=2) as agent:
+        edit = "UPDATE customer SET bonus = 1000 WHERE id = 1"
+        _, second = await previewed_together(agent, [credit(5)], [credit("bonus")], meanwhile=lambda: lite.sql(edit))
+    assert (second["error_code"], balance(lite)) == ("current_value_changed", 5)
+
+
+async def test_a_person_s_approval_does_not_carry_over_and_holds_no_turn(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent:
+        tickets = [await agent.propose(TOOL, arguments(credit(amount))) for amount in (1, 2, 4)]
+        ids = [each["command_id"] for each in tickets]
+        await approve_together(agent.desk, tickets)
+        first, *returned = [await at_rest(agent, each) for each in tickets]
+        assert [each["state"] for each in (first, *returned)] == ["SUCCESS", "AWAITING_APPROVAL", "AWAITING_APPROVAL"]
+        for status, after in zip(returned, (3, 5), strict=True):
+            page = await agent.page(status)
+            assert all(text in page for text in ("-credit: 1", f"+credit: {after}", ids[0]))
+            assert "new preview" in status["say_to_user"]
+        assert (await agent.approve(returned[1]))["state"] == "SUCCESS"
+        again = await agent.approve(returned[0])
+        assert (await agent.approve(again))["state"] == "SUCCESS"
+    assert balance(lite) == 7
+
+
+async def test_a_change_of_other_columns_needs_no_new_approval(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent:
+        waiting = await agent.propose(TOOL, arguments(credit(5)))
+        await agent.run(TOOL, arguments("UPDATE customer SET bonus = 2, updated_at = CURRENT_TIMESTAMP WHERE id = 1"))
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+
+
+@on_all_databases
+async def test_an_undo_counts_as_remit_s_own_change(db, tmp_path):
+    async with shop(db, tmp_path) as agent:
+        done = await agent.run(TOOL, arguments(credit(5)))
+        waiting = await agent.propose(TOOL, arguments(credit(2)))
+        await agent.undo(done)
+        assert (await agent.approve(await agent.approve(waiting)))["state"] == "SUCCESS"
+    assert balance(db) == 2
+
+
+async def test_a_plan_is_previewed_again_too(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent:
+        plan = await agent.plan(call(TOOL, **arguments(credit(1, customer=2))), call(TOOL, **arguments(credit(2))))
+        other = await agent.run(TOOL, arguments(credit(4)))
+        returned = await agent.approve(plan)
+        page = await agent.page(returned)
+        assert all(text in page for text in ("-credit: 4", "+credit: 6", other["command_id"]))
+        assert lite.sql("SELECT credit FROM customer ORDER BY id") == [(4,), (0,)]
+        assert (await agent.approve(returned))["state"] == "SUCCESS"
+    assert lite.sql("SELECT credit FROM customer ORDER BY id") == [(6,), (1,)]
