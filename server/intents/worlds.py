@@ -15,6 +15,7 @@ from execution.simulation.intents.world import IntentWorld
 from server.intents._database_worlds.batches import BatchWorld
 from server.intents._database_worlds.requests import RequestWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
+from server.intents._database_worlds.turns import TurnWorld
 from server.intents._handover_world import HandoverWorld
 from server.intents.provisioning.world import ProvisioningWorld
 
@@ -28,6 +29,7 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     RestoreWorld,
     RetryWorld,
     RequestWorld,
+    TurnWorld,
     BatchWorld,
     HandoverWorld,
     OutcomeWorld,

@@ -17,15 +17,18 @@ from tests.simulation.mutants import runs_a_rolled_back_plan_again
 from tests.support.engine.mutants import (
     INTENT_MUTANTS,
     announces_a_withdrawn_article,
+    approves_a_fixed_value_again,
     checks_the_turn_only_before_the_fence,
     continues_from_a_restored_journal,
     continues_without_asking,
+    counts_a_recomputed_change_twice,
     fails_without_a_rollback,
     ignores_late_requests,
     ignores_writes_in_flight,
     repeats_a_step_after_a_restore,
     restocks_on_every_cancellation,
     skips_a_failed_call,
+    takes_any_edit_for_its_own,
     trusts_the_row_of_a_call,
     trusts_the_row_of_a_step,
     undoes_over_a_later_change,
@@ -46,6 +49,9 @@ FIRST_SEEDS = {
     continues_without_asking: 6,
     ignores_late_requests: 5,
     restocks_on_every_cancellation: 33,
+    approves_a_fixed_value_again: 4,
+    takes_any_edit_for_its_own: 2,
+    counts_a_recomputed_change_twice: 27,
 }
 """Seeds that are known to show a mutant. If an engine change shifts the schedules, the search continues from there."""
 
@@ -120,6 +126,13 @@ def test_each_request_has_one_effect_however_it_is_retried():
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.ONE_PER_REQUEST]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_tickets_for_one_row_take_turns_and_lose_nothing():
+    report = run_all_schedules(sampled(8, full=100), world="database-turns", intents=WORLDS)
+    assert report.failed == []
+    laws = (Invariant.TAKES_TURNS, Invariant.RULE_KEEPS_CHANGES, Invariant.NO_LOST_UPDATE, Invariant.BUDGETS_HOLD)
+    assert min(report.kills, *(report.checked[each] for each in laws)) > 0
 
 
 def test_a_change_in_batches_is_counted_exactly_however_it_is_stopped():

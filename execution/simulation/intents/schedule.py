@@ -40,6 +40,7 @@ from execution.simulation.monitors.witness import Invariant, Violation
 from execution.simulation.run import ScheduleResult
 from execution.simulation.seeded_machine import SeededIds, SeededJitter, VirtualClock, VirtualWallClock, seeded_random
 from execution.store._commands import journal
+from execution.store._commands.acts import OperatorAct
 from execution.store._commands.registry import load_saga
 from execution.store.writer import Store
 
@@ -244,11 +245,12 @@ class IntentSchedule:
         abandons = may_abandon and (row.kind is CommandKind.GATE or self._rng.random() < 0.5)
         return Verdict.ABANDON if abandons else Verdict.CONTINUE
 
+    def _signed(self, act: OperatorAct) -> OperatorAct:
+        return signed_acts.signed_act(act, _KEY)
+
     async def _submit_review_ruling(self, operations: Operations, review: Review, verdict: Verdict) -> None:
         now_ms, answer = self._clock.now_ms(), signed_acts.ruling_payload(review, verdict=verdict, reason=SIM)
-        act = signed_acts.signed_act(
-            signed_acts.ruling_act(review.review_id, by=OPERATOR, at_ms=now_ms, **answer), _KEY
-        )
+        act = self._signed(signed_acts.ruling_act(review.review_id, by=OPERATOR, at_ms=now_ms, **answer))
         await operations.request_ruling(
             act.act_id, verdict=verdict, operator=OPERATOR, reason=SIM, at_ms=now_ms, signature=act.signature
         )

@@ -71,6 +71,8 @@ class Invariant(StrEnum):
     CONSISTENT = "the data in an intent's systems matches how its commands ended"
     IN_ORDER = "calls of a wrapped server are sent one at a time, each agent's in the order proposed"
     SELECTION_HOLDS = "a call of a selection is sent only after the one before it took effect"
+    TAKES_TURNS = "writes of one row are sent one at a time, and none fails because of another"
+    RULE_KEEPS_CHANGES = "a rule approves again only an update that builds on what other commands wrote"
     PLAN_IS_SIGNED = "a plan sends only calls that its signature covers"
     PLAN_IN_ORDER = "a plan's calls take effect once each and in order, and their undos in reverse"
     PLAN_IS_TRUE = "a completed plan made every call, and a failed one left nothing"

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 from execution.api import _undo_guard
 from execution.core import nested
 from execution.core._calls.order import SelectionStep
-from execution.core._decisions import compensation, decide
+from execution.core._decisions import compensation, decide, own_changes
 from execution.core._plans import groups
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
-from execution.engine import _added_step_approval, _group_approval, _turns, after_restore
+from execution.engine import _added_step_approval, _group_approval, _turns, after_restore, rule_approval
 from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
 from execution.simulation.intents._files import FileWorld
@@ -18,9 +18,12 @@ from execution.simulation.intents._outcomes import OutcomeWorld
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.monitors.witness import Invariant
+from execution.store._approvals.rule_usage import reservation_id
 from execution.store._commands import outcome_queue
 from execution.store._commands import turns as stored_turns
+from execution.store._objects import writers
 from remit.orders.memory import MemoryShop
+from server.intents._database_worlds.turns import TurnWorld
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
 
@@ -66,7 +69,29 @@ def ignores_writes_in_flight(patch):
 
 
 def checks_the_turn_only_before_the_fence(patch):
-    patch.setattr(_turns.Turn, "fence_guard", lambda self, root, other: other)
+    patch.setattr(_turns.Turn, "fence_guard", lambda self, root, other, now_ms: other)
+
+
+def ignores_running_writes_of_a_row(patch):
+    patch.setattr(writers, "holders", lambda *_, **__: [])
+
+
+def checks_a_row_s_turn_only_before_the_fence(patch):
+    patch.setattr(_turns.Turn, "is_overtaken", lambda *_: False)
+
+
+def approves_a_fixed_value_again(patch):
+    patch.setattr(own_changes, "_builds_on_present_value", lambda *_: True)
+
+
+def takes_any_edit_for_its_own(patch):
+    patch.setattr(own_changes, "_steps_between", lambda shown, present, field, writes: list(writes) or None)
+
+
+def counts_a_recomputed_change_twice(patch):
+    patch.setattr(
+        rule_approval, "_approval_id", lambda _, rule, request: reservation_id(rule.act.act_id, request.approval_id)
+    )
 
 
 def carries_on_after_a_failure(patch):
@@ -135,6 +160,11 @@ INTENT_MUTANTS = [
     (ignores_writes_in_flight, CallWorld, Invariant.IN_ORDER),
     (checks_the_turn_only_before_the_fence, CallWorld, Invariant.IN_ORDER),
     (carries_on_after_a_failure, CallWorld, Invariant.SELECTION_HOLDS),
+    (ignores_running_writes_of_a_row, TurnWorld, Invariant.TAKES_TURNS),
+    (checks_a_row_s_turn_only_before_the_fence, TurnWorld, Invariant.TAKES_TURNS),
+    (approves_a_fixed_value_again, TurnWorld, Invariant.RULE_KEEPS_CHANGES),
+    (takes_any_edit_for_its_own, TurnWorld, Invariant.NO_LOST_UPDATE),
+    (counts_a_recomputed_change_twice, TurnWorld, Invariant.BUDGETS_HOLD),
     (takes_a_pending_job_for_done, JobWorld, Invariant.CONSISTENT),
     (leaves_a_failed_child_uncompensated, NestedWorld, Invariant.CONSISTENT),
     (continues_without_asking, NestedWorld, Invariant.CONSISTENT),
