@@ -20,9 +20,9 @@ from execution.catalog import Catalog, PreviousVersion
 from execution.core._calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.footprint import previewed_write
+from execution.core._calls.order import outdated_by
 from execution.core._decisions.apply import record_message
 from execution.core._decisions.schedules import signed_renewal_ms
-from execution.core._decisions.stale_approvals import outdated_by
 from execution.core._plans.groups import (
     APPROVAL_SUFFIX,
     GroupLink,

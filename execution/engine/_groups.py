@@ -19,12 +19,13 @@ from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
 from execution.catalog import Catalog
 from execution.core._calls.attachments import AttachmentKind, document_digest
+from execution.core._calls.order import CHANGED_BY
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.readings import Readings
 from execution.core._calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
 from execution.core._decisions.apply import record_message, record_receipt, void_approvals
 from execution.core._decisions.group_ending import end_group
-from execution.core._decisions.stale_approvals import CHANGED_BY, STALE
+from execution.core._decisions.stale_approvals import STALE
 from execution.core._plans import groups
 from execution.core._plans.groups import (
     AdmitCall,

@@ -13,10 +13,11 @@ from functools import partial
 
 from execution.core._calls.attachments import opened_receipt
 from execution.core._calls.footprint import previewed_write, stored_footprint
+from execution.core._calls.order import CHANGED_BY, RECOMPUTED_AFTER
 from execution.core._calls.undo import undoes
 from execution.core._decisions.apply import record_receipt, void_approvals
 from execution.core._decisions.own_changes import OwnChange, changed_objects, own_change
-from execution.core._decisions.stale_approvals import CHANGED_BY, RECOMPUTED_AFTER, is_untouched
+from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._plans.groups import PREVIEW_GATE
 from execution.core._plans.same_finding import same_finding
 from execution.core.command import SagaState, receipt_json

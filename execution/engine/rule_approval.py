@@ -26,12 +26,11 @@ from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.order import WriteOrder
+from execution.core._calls.order import WriteOrder, is_recomputed, outdated_by
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
-from execution.core._decisions.stale_approvals import is_recomputed, outdated_by
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of
 from execution.core.command import Approval, Command, SagaState, parse_params

@@ -6,8 +6,7 @@ from dataclasses import replace
 
 from execution.catalog import Catalog
 from execution.core._calls.batches import runs_in_batches
-from execution.core._calls.order import WriteOrder, held_after
-from execution.core._decisions.stale_approvals import outdated_by
+from execution.core._calls.order import WriteOrder, held_after, outdated_by
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker
 from execution.proposal import CommandView

@@ -8,10 +8,10 @@ from typing import Any, Final
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.batches import recorded_progress
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.order import held_after
+from execution.core._calls.order import held_after, outdated_by
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
-from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched, outdated_by
+from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
 from execution.core._person import responsible_person
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core._principals import PERSON

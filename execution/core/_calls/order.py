@@ -10,11 +10,15 @@ from enum import Enum, auto
 from typing import Final
 
 from execution.core._calls.tools import has_tool_error
-from execution.core.command import Command, SagaState
+from execution.core.command import Approval, Command, SagaState
 from execution.core.states import ApprovalState
 
 HELD_AFTER: Final = "held_after:"
 """Begins the reason of an approval that was voided because an earlier call of its selection did not succeed."""
+CHANGED_BY: Final = "changed_by:"
+"""Begins the reason, before a command's ID, if that command has changed what the approver saw."""
+RECOMPUTED_AFTER: Final = "recomputed_after:"
+"""The same, if a rule gave the approval and may approve the new preview too."""
 
 
 class WriteOrder(Enum):
@@ -54,8 +58,25 @@ def selection_step(previous: SagaState) -> SelectionStep:
 
 def held_after(saga: SagaState) -> str | None:
     """If the command needs approval again because of an earlier call of its selection, return that call's ID."""
+    reason = _reason_to_ask_again(saga)
+    return reason.removeprefix(HELD_AFTER) if reason.startswith(HELD_AFTER) else None
+
+
+def outdated_by(saga: SagaState) -> str | None:
+    """If the command needs approval again because another one changed its objects, return that one's ID."""
+    reason = _reason_to_ask_again(saga)
+    if not reason.startswith((CHANGED_BY, RECOMPUTED_AFTER)):
+        return None
+    return reason.partition(":")[2]
+
+
+def _reason_to_ask_again(saga: SagaState) -> str:
     decided = [approval for approval in saga.approvals if approval.state is not ApprovalState.PENDING]
     if saga.root.ending is not None or not decided or decided[-1].state is not ApprovalState.VOID:
-        return None
-    reason = decided[-1].reason or ""
-    return reason.removeprefix(HELD_AFTER) if reason.startswith(HELD_AFTER) else None
+        return ""
+    return decided[-1].reason or ""
+
+
+def is_recomputed(approval: Approval) -> bool:
+    """Whether this approval by a rule was voided for a new preview that the same rule may approve."""
+    return approval.state is ApprovalState.VOID and (approval.reason or "").startswith(RECOMPUTED_AFTER)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from execution.core._calls.order import CHANGED_BY
 from execution.core._plans.groups import is_group, progress_of
-from execution.core.command import Approval, SagaState
+from execution.core.command import SagaState
 from execution.core.states import ApprovalState
 
 STALE: Final = "stale"
@@ -18,10 +19,6 @@ OUTDATED: Final = "outdated"
 """The reason with which an approver has a waiting request replaced, because its objects have changed."""
 WAIVED: Final = "waived"
 """The same, if the new preview need not guard the fields that have changed."""
-CHANGED_BY: Final = "changed_by:"
-"""Begins the reason, before a command's ID, if that command has changed what the approver saw."""
-RECOMPUTED_AFTER: Final = "recomputed_after:"
-"""The same, if a rule gave the approval and may approve the new preview too."""
 _OUTDATES_PREVIEW: Final = (STALE, OUTDATED, WAIVED, "policy", "run_time_missed")
 
 
@@ -45,19 +42,3 @@ def needs_new_preview(saga: SagaState) -> bool:
     reason = saga.approvals[-1].reason or ""
     # A single command stores its new preview in the commit that voids its approval.
     return reason in _OUTDATES_PREVIEW or (is_group(saga.root) and reason.startswith(CHANGED_BY))
-
-
-def outdated_by(saga: SagaState) -> str | None:
-    """If the command needs approval again because another one changed its objects, return that one's ID."""
-    decided = [approval for approval in saga.approvals if approval.state is not ApprovalState.PENDING]
-    if saga.root.ending is not None or not decided or decided[-1].state is not ApprovalState.VOID:
-        return None
-    reason = decided[-1].reason or ""
-    if not reason.startswith((CHANGED_BY, RECOMPUTED_AFTER)):
-        return None
-    return reason.partition(":")[2]
-
-
-def is_recomputed(approval: Approval) -> bool:
-    """Whether this approval by a rule was voided for a new preview that the same rule may approve."""
-    return approval.state is ApprovalState.VOID and (approval.reason or "").startswith(RECOMPUTED_AFTER)
