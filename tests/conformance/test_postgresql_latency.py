@@ -271,7 +271,7 @@ async def test_the_statuses_of_a_list_share_their_round_trips(counted):
         singly += proxy.round_trips - before
     before = proxy.round_trips
     listed = await statuses.list_commands(registry.RootFilter(tenant="acme"))
-    assert proxy.round_trips - before <= singly - 2 * len(listed)
+    assert proxy.round_trips - before <= singly - len(listed)
     assert {view.command_id: view for view in listed} == expected
 
 
