@@ -200,6 +200,8 @@ def _commands_to_name(conn: Connection, earlier: Sequence[Command]) -> tuple[str
 
 def _followed_command(conn: Connection, earlier: Sequence[Command], incoming: PlannedProposal) -> str | None:
     """Return a command of the request that may have used the same tool with an effect, by itself or in a plan."""
+    if incoming.intent.is_harmless:
+        return None
     command_type = incoming.intent.definition.name
     for root in earlier:
         if _is_unfinished_plan_with(root, command_type):

@@ -2,6 +2,10 @@
 
 import asyncio
 
+from sqlalchemy import update
+
+from execution.admission import _unread_calls
+from execution.store import schema
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.configuration.loader import load_config
@@ -87,6 +91,22 @@ async def test_two_spellings_that_arrive_at_once_see_each_other(shop):
             command_ids = await asyncio.gather(propose(one, sql), propose(other, f"{sql} "))
             roots = [(await one.status.saga(each)).root for each in command_ids]
             assert sorted("same_values_as" in root.params for root in roots) == [False, True]
+
+
+async def test_calls_from_before_the_upgrade_are_read_before_a_new_one_is_accepted(shop, monkeypatch):
+    monkeypatch.setattr(_unread_calls, "_BATCH_COMMANDS", 1)
+    await shop.run("rule", "add", "credits", *RULE)
+    async with connected(shop, "--allow-rules") as agent, operating(shop) as operator:
+        first = await agent.propose("shop_sql", CREDIT)
+        erased = await agent.propose("shop_sql", CLEAN_UP, request_id="T-1")
+        await shop.run("artifact", "erase", erased["command_id"], "--reason", "asked", "--yes")
+        as_migrated = update(schema.NORMAL_FORMS).values(normal_key="unread SHOP.SQL")
+        await operator.at.store.transact(lambda conn: conn.execute(as_migrated).rowcount)
+
+        retry = await agent.propose("shop_sql", RESPACED, request_id="T-2")
+        assert waits_because_of(retry, "--request-ids")
+        assert first["command_id"] in await agent.page(retry)
+    assert shop.credit() == 5
 
 
 async def test_a_ticket_that_comes_as_a_call_and_as_a_plan_is_named_and_has_a_state(shop):

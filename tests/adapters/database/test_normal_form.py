@@ -1,10 +1,16 @@
 """Which statements count as spellings of one another."""
 
+import asyncio
+
 import pytest
 
 from adapters._database.parts import KINDS
 from adapters._database.statement.normal_form import normal_form
 from adapters._database.tools import SqlStatement
+from tests.adapters.database.conftest import on_servers
+from tests.adapters.database.writing import arguments
+from tests.support.connectors import connected
+from tests.support.database.writes import TOOL, home_for
 
 CREDIT = "UPDATE customer SET credit = credit + 5 WHERE id = 1"
 SUBQUERY = "DELETE FROM note WHERE id IN (SELECT id FROM old WHERE n <> -1.5e3 ORDER BY id)"
@@ -84,3 +90,23 @@ def test_spelling_does_not_count_and_values_do(kind):
 )
 def test_each_database_has_its_own_quotes_and_comments(kind, other, expected):
     assert is_same(CREDIT, other, kind) is expected
+
+
+@pytest.mark.slow
+@on_servers
+async def test_a_rule_approves_one_spelling_of_several_statements(db, tmp_path):
+    db.sql("CREATE TABLE customer (id integer PRIMARY KEY, credit integer); INSERT INTO customer VALUES (1, 0), (2, 0)")
+    desk = await asyncio.to_thread(home_for, db, tmp_path)
+    assert (await desk.asks("rule", "add", "credits", "--intent", "shop.sql", "--count", "10")).code == 0
+    second = CREDIT.replace("= 1", "= 2")
+    async with connected(desk, "--allow-rules") as agent:
+        states = [
+            (await agent.propose(TOOL, arguments(*statements), request_id=ticket))["state"]
+            for ticket, statements in {
+                "T-1": (CREDIT, second),
+                "T-2": (f"{CREDIT.replace('credit', 'CREDIT')};", f"/* again */ {second.lower()} "),
+                "T-3": (CREDIT, second.replace("5", "7")),
+            }.items()
+        ]
+    assert states == ["SUCCESS", "AWAITING_APPROVAL", "SUCCESS"]
+    assert db.sql("SELECT credit FROM customer ORDER BY id") == [(10,), (12,)]
