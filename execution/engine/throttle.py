@@ -36,7 +36,7 @@ from execution.core.outcomes import (
     Unsent,
     WriteOutcome,
 )
-from execution.engine._scheduling.permits import PermitQueue, without_reserve
+from execution.engine._permits import PermitQueue, without_reserve
 from execution.ports import Clock
 from execution.store.rate_limits import Rate, SharedRates
 

@@ -1,1 +1,1 @@
-"""Shares a worker and the permits of each system between agents, and between kinds of work."""
+"""Shares a worker between agents, and between kinds of work."""

@@ -19,7 +19,7 @@ from typing import Final, TypeVar
 
 from execution.core._lanes import Lane, WorkKind, lane_of
 from execution.core.command import Command, SagaState
-from execution.engine._scheduling.permits import PASSES_MAX, without_reserve
+from execution.engine._permits import PASSES_MAX, without_reserve
 from execution.engine._scheduling.spare_time import SAMPLE_S, SpareTime
 from execution.engine.throttle import ThrottleRules
 from execution.ports import Clock

@@ -7,10 +7,10 @@ import pytest
 
 from execution.core._lanes import Lane, WorkKind, lane_of
 from execution.core.command import SagaState
+from execution.engine._permits import PASSES_MAX
 from execution.engine._scheduling import backlogs as backlogs_module
 from execution.engine._scheduling import sweep_range
 from execution.engine._scheduling.backlogs import GIVE_WAY_S, START_EVERY_S, Backlogs
-from execution.engine._scheduling.permits import PASSES_MAX
 from execution.engine._scheduling.spare_time import SAMPLE_S, SMOOTHING_S
 from execution.engine.throttle import Throttle, ThrottleRules
 from execution.store._commands.due_work import DueWork

@@ -5,7 +5,7 @@ import json
 import pytest
 from jsonschema import Draft202012Validator
 
-from execution.store._commands import registry
+from execution.store._commands import due_work, registry
 from server.app import open_installation
 from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
@@ -216,7 +216,7 @@ async def test_the_journal_can_be_swept_for_thousands_of_tool_versions(desk, ups
     async with open_installation(load_config(desk.home)) as at:
         others = {("OTHER.TOOL", version) for version in range(2000)}
         due = await at.store.read(
-            lambda conn: registry.due_roots(conn, 2**62, 9, others | at.catalog.known_definitions)
+            lambda conn: due_work.due_page(conn, due_work.START, 2**62, 9, others | at.catalog.known_definitions)
         )
         assert [each.root_id for each in due] == [status["command_id"]]
         assert len(await at.store.read(lambda conn: registry.active_roots_by_definition(conn, but=others))) == 1
