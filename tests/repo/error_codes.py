@@ -27,6 +27,10 @@ def name_of(node):
     return ""
 
 
+def is_member(node):
+    return isinstance(node, ast.Attribute) and name_of(node.value) == "ErrorCode"
+
+
 def parameters(definition):
     if isinstance(definition, FUNCTIONS):
         arguments = definition.args.posonlyargs + definition.args.args
@@ -115,11 +119,11 @@ class CodeFinder:
                 yield text
             case ast.JoinedStr(values=parts):
                 yield "".join(part.value if isinstance(part, ast.Constant) else "*" for part in parts)
-            case ast.Attribute(value=ast.Name(id="ErrorCode"), attr=member):
+            case ast.Attribute(attr=member) if is_member(expression):
                 yield member.lower()
             case ast.Name(id=name) | ast.Attribute(attr=name) if name.isupper():
                 for origin, value in self.constants.find(name, path):
-                    if name_of(value) != name:
+                    if is_member(value) or name_of(value) != name:
                         yield from self.texts(origin, value)
             case ast.IfExp():
                 alternatives = [expression.body, expression.orelse]

@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from tests.repo.error_codes import CodeFinder
+from tests.repo.error_codes import CodeFinder, is_member
 from tests.repo.tree import PRODUCT, modules, nodes, text
 
 FAKES_AND_DIAGNOSTICS = re.compile(r"simulat|/sandbox/|/demo/|/_compat/|/migrations/|^server/doctor/")
@@ -42,8 +42,10 @@ def test_the_reference_has_every_code_of_the_source(used):
 def test_every_explained_code_is_still_in_the_source(used):
     sections = tomllib.loads(text("docs/error_codes.toml")).values()
     explained = {code for section in sections for key in section if key != "_intro" for code in key.split()}
-    literals = {node.value for path in modules(*PRODUCT) for node in nodes(path) if isinstance(node, ast.Constant)}
-    assert explained - used.keys() - literals == set()
+    source = [node for path in modules(*PRODUCT) if path != "_remit/error_codes.py" for node in nodes(path)]
+    literals = {node.value for node in source if isinstance(node, ast.Constant)}
+    members = {node.attr.lower() for node in source if is_member(node)}
+    assert explained - used.keys() - literals - members == set()
 
 
 ERRORS = """
@@ -67,7 +69,7 @@ class Conflict(Rejected): ...
         ('def approver_refusal(): return "first"', {"first"}),
         ('facts = {"code": "first", "step": "text"}', {"first"}),
         ('Rejected(ErrorCode.FIRST, "text")', {"first"}),
-        ('LATE = ErrorCode.FIRST\nRejected(LATE, "text")', {"first"}),
+        ('FIRST = ErrorCode.FIRST\nRejected(FIRST, "text")', {"first"}),
         ('ValueError("text")', set()),
     ],
 )
