@@ -12,7 +12,7 @@ is sent, so a retry has the same digest and a fresh timestamp.
     429              refused, retried later
     anything else    Lost and never resent automatically: a receiver can do its work and then fail
 
-A failure carries the wait that its Retry-After header asks for, up to `RETRY_AFTER_MAX_S`.
+A failure carries the wait that its Retry-After header asks for, up to an hour.
 
 The URL must use HTTPS unless it is on this machine. The peer address is checked on the connection that is used, and a
 private address receives nothing unless the configuration allows it.
@@ -61,7 +61,7 @@ _NTFY_TOPIC: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _CHAT_BODIES: Final = {"slack": chat.slack_body, "teams": chat.teams_body, "ntfy": chat.ntfy_body}
 _CHAT_REFUSALS: Final = {"slack": chat.slack_refusal, "teams": chat.teams_refusal, "ntfy": chat.ntfy_refusal}
 HEALTH_S: Final = 3.0
-RETRY_AFTER_MAX_S: Final = 3_600.0
+_RETRY_AFTER_MAX_S: Final = 3_600.0
 
 Format = Literal["standard", "slack", "teams", "ntfy"]
 
@@ -192,7 +192,7 @@ def _requested_wait_s(reply: Reply, now_s: float) -> float | None:
     """
     value = reply.headers.get("retry-after", "").strip()
     if value.isascii() and value.isdigit():
-        return min(float(value), RETRY_AFTER_MAX_S) or None
+        return min(float(value), _RETRY_AFTER_MAX_S) or None
     sent_at = reply.headers.get("date")
     if http_date(sent_at) is None:
         sent_at = formatdate(now_s, usegmt=True)
@@ -200,7 +200,7 @@ def _requested_wait_s(reply: Reply, now_s: float) -> float | None:
     wait_s = retry_after_s(value, sent_at) or retry_after_s(f"{value} GMT", sent_at)
     if wait_s is None:
         return None
-    return min(wait_s, RETRY_AFTER_MAX_S)
+    return min(wait_s, _RETRY_AFTER_MAX_S)
 
 
 def encode_event(event: WebhookEvent, body_format: Format = "standard", **members: str) -> bytes:

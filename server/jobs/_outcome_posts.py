@@ -59,15 +59,15 @@ def _endpoint(config: Config, clock: Clock, agent: str) -> WebhookEndpoint:
     section = config.settings.webhook[agent]
     files = {"url": section.url_file, "secret": section.secret_file, "header": section.header_file}
     values = {key: config.secret(f"webhook.{agent}", key, file, None) for key, file in files.items() if file}
-    secrets = [values["secret"]]
+    signing = [values["secret"]]
     if section.has_old_secret(clock.now_ms()):
         with suppress(ConfigError):  # deleting its file ends the overlap
             values["old_secret"] = config.secret(f"webhook.{agent}", "old_secret", section.old_secret_file, None)
-            secrets.append(values["old_secret"])
+            signing.append(values["old_secret"])
     hide_in_logs(values.values())
     return WebhookEndpoint(
         values["url"].value,
-        " ".join(each.value for each in secrets),
+        " ".join(each.value for each in signing),
         Bounds(),
         lambda: clock.now_ms() / 1000,
         private=section.private,

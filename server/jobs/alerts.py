@@ -26,7 +26,6 @@ DEADLINE_S: Final = 20.0
 LINES_MAX: Final = 100
 RETRY_DELAYS_S: Final = (10, 20, 30, *(60,) * 4, *(300,) * 11, *(900,) * 20)
 """Six hours in total."""
-PAUSE_MAX_S: Final = 3_600.0
 log = logging.getLogger("remit.alert")
 
 
@@ -84,7 +83,7 @@ class AlertSender:
         if code := _error_code(result):
             log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
         if not isinstance(result, Landed) and result.retry_after_s:
-            pause_s = max(min(result.retry_after_s, PAUSE_MAX_S), self._remaining_pause_s(name))
+            pause_s = max(result.retry_after_s, self._remaining_pause_s(name))
             self.paused_until_s[name] = asyncio.get_running_loop().time() + pause_s
             return False
         transient = isinstance(result, Refused) and result.failure is FailureClass.TRANSIENT
