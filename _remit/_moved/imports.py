@@ -235,6 +235,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console._approvals.pending": (
+        "functools:cache",
         "execution.core._person:responsible_person",
         "execution.core._principals:PERSON as OPERATOR",
         "execution.policy.approvers:is_proposer",
@@ -254,6 +255,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing._content.content:inert_preview_html",
         "execution.text._images:image_type",
     ),
+    "server.console.app": ("server.console._approvals:queue",),
     "server.console.consent": (
         "capabilities.details:RESOURCES_MAX",
         "execution.core._principals:PERSON as OPERATOR",

@@ -48,12 +48,15 @@ def warnings_for_agent(conn: Connection, command_id: str) -> list[str]:
 
 def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[str]:
     """Name the unfinished commands on the same object, and say whether they were proposed earlier or later."""
+    from execution.store._batches.lockstep import read_each  # a status does not need it
+
     others = unfinished_on_same_object(conn, root, unfinished)
     notes = []
-    for other in others[-_NAMED_MAX:]:
+    for saga in read_each(conn, [other.command_id for other in others[-_NAMED_MAX:]], registry.load_saga):
+        other = saga.root
         is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
         kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
-        title = command_title(registry.load_saga(conn, other.command_id))
+        title = command_title(saga)
         advice = "If only one of them is wanted, reject the other."
         if _share_only_title(root, [other]):
             advice = "They may be separate jobs, or one may replace the other."

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Final
 
 from execution.core._plans.groups import is_group
@@ -35,8 +36,8 @@ def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence
     calls = [screen.saga.root for screen in screens if _is_single_call(screen)]
     latest = _latest_by_tool(conn, calls)
     recent = {call.command_id: _others_among(latest[_tool_of(call)], call) for call in calls}
-    distinct = {other.command_id: other for others in recent.values() for other in others}
-    views = {view.command_id: view for view in read_each(conn, distinct.values(), at.status.read_listed_view)}
+    listed = read_each(conn, chain.from_iterable(latest.values()), at.status.read_listed_view)
+    views = {view.command_id: view for view in listed}
 
     def with_own(screen: RequestScreen) -> RequestScreen:
         others = recent.get(screen.saga.root.command_id, ())

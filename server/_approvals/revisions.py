@@ -40,7 +40,7 @@ class RevisionComparison:
     rejection: Approval
     same_object: bool
     changes: Mapping[str, tuple[str, str]] | None
-    requested_changes: bool
+    requested_changes: bool = True
 
     @property
     def decision(self) -> str:

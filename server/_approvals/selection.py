@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from execution.core._calls.order import WriteOrder
+from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.proposal import ApprovalView
 from server._approvals import approvals
@@ -27,6 +28,11 @@ class Selection:
         is_ordered = self._installation.catalog.write_order(root) is not WriteOrder.PARALLEL
         after = self._previous if is_ordered else None
         decided = await approvals.approve(self._installation, shown, content_hash, name, signature, after=after)
-        if is_ordered and decided.state == ApprovalState.APPROVED:
-            self._previous = root.command_id
+        if decided.state == ApprovalState.APPROVED:
+            self.continue_after(root)
         return decided
+
+    def continue_after(self, root: Command) -> None:
+        """Make the next wrapped call wait for this one, which has been approved."""
+        if self._installation.catalog.write_order(root) is not WriteOrder.PARALLEL:
+            self._previous = root.command_id

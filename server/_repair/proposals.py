@@ -45,7 +45,12 @@ async def repeat_command(at: Installation, command_id: str, *, operator: str, re
 
 async def require_other_approver(at: Installation, saga: SagaState, operator: str) -> None:
     """Check that enough approvers remain: an operator cannot approve their own repeat of a high-risk command."""
-    decision = await at.store.read(lambda conn: authority.find_decision(conn, saga.root.decision_id))
+    await at.store.read(lambda conn: check_other_approver(at, conn, saga, operator))
+
+
+def check_other_approver(at: Installation, conn: Connection, saga: SagaState, operator: str) -> None:
+    """Like `require_other_approver`, in a snapshot that is already open."""
+    decision = authority.find_decision(conn, saga.root.decision_id)
     least = at.catalog.risk_minimum(saga.root)
     if RiskClass.HIGH in (least.risk, None if decision is None else decision.risk_class):
         people = max(approvers_needed(saga), least.approvals)

@@ -41,14 +41,13 @@ class ProposedUndo:
     left: Sequence[str] = ()
 
 
-async def undo_obstacle(at: Installation, command_id: str, operator: str) -> str | None:
+def undo_obstacle(at: Installation, conn: Connection, root: Command, operator: str) -> str | None:
     """Return None if the command can be undone. Otherwise return why not, or "" if that goes without saying."""
-    root = (await saga_of(at, command_id)).root
     try:
-        found = await at.store.read(lambda conn: undo_request(conn, at.catalog, root.command_id, at.clock.now_ms()))
+        found = undo_request(conn, at.catalog, root.command_id, at.clock.now_ms())
     except IntakeRefused as error:
         return error.detail if root.state is State.SUCCESS and error.code != ALREADY_UNDONE else ""
-    if await at.store.read(partial(_is_wholly_undone, root=root)):
+    if _is_wholly_undone(conn, root):
         return ""
     return _NEEDS_REPAIR_ROLE if _lacks_right_to_unpublish(at, operator, found) else None
 

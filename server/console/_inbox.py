@@ -6,6 +6,7 @@ import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import partial
+from itertools import compress
 from typing import Final
 
 from starlette.responses import Response
@@ -14,15 +15,19 @@ from capabilities._passkeys import BATCH_MAX
 from execution.core._plans.readiness import ReadinessState
 from execution.proposal import CommandView
 from execution.store._approvals.attention import WaitingRequest, versions_of
+from execution.store._batches.lockstep import read_each
+from execution.store._commands import registry
+from execution.store.connection import Connection
 from server._approvals import approvals
 from server._approvals.call_summary import counts_if_deleting
 from server.console._approvals.overlap import earlier_conflicts
 from server.console._approvals.pending import Attention, cleared_cookie_name, load_attention
 from server.console._approvals.queue import queue_items
+from server.console._approvals.selected import load_stopped_selection
 from server.console._loosening import load_loosening
 from server.console._notices import load_notices
-from server.console._undo import undo_offer
-from server.console._visibility import can_see
+from server.console._undo import read_undo_offer
+from server.console._visibility import visible_commands
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs._reminder_times import expires_soon, home_zone
 
@@ -36,10 +41,13 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     listed = _share_rows(needs.proposals)
     notices = await load_notices(visit)
     loosened = await load_loosening(visit)
-    decided = [each for each in visit.session.decided if await can_see(visit, each)]
+    stopped = await load_stopped_selection(visit)
+    decided = await visible_commands(visit, visit.session.decided)
+    if stopped is not None:
+        decided = list(dict.fromkeys([*stopped.approved, *decided]))
     command_ids = [*needs.command_ids, *needs.own, *decided]
     versions = await at.store.read(lambda conn: versions_of(conn, [*command_ids, *(row.command_id for row in listed)]))
-    state = (needs, versions, notices, loosened, visit.now_ms // _REDRAW_MS)
+    state = (needs, versions, stopped, notices, loosened, visit.now_ms // _REDRAW_MS)
     digest = hashlib.sha256(repr(state).encode()).hexdigest()[:16]
     if not visit.active and visit.request.query_params.get("digest") == digest:
         return Response(status_code=204)
@@ -56,6 +64,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         counts_if_deleting=counts_if_deleting,
         conflicts=earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
         selection_results=_selection_results(visit.session.selection, views, needs),
+        stopped=stopped,
         unlisted=unlisted,
         expires_soon=partial(expires_soon, now_ms=visit.now_ms, zone=home_zone(at.config.settings)),
         views=views,
@@ -71,9 +80,9 @@ async def inbox_page(visit: OperatorRequest) -> Response:
 
 def _selection_results(selection: Sequence[str], views: Mapping[str, CommandView], needs: Attention) -> str:
     """Count the results of the latest selection, while one of its commands needs attention."""
-    if len(selection) < 2 or set(selection).isdisjoint(needs.command_ids):
-        return ""
     held = {*needs.held, *(row.command_id for row in needs.proposals)}
+    if len(selection) < 2 or set(selection).isdisjoint({*needs.command_ids, *held}):
+        return ""
 
     def result_of(view: CommandView) -> str:
         if view.command_id in needs.failed:
@@ -93,14 +102,25 @@ def _selection_results(selection: Sequence[str], views: Mapping[str, CommandView
 
 async def load_views(visit: OperatorRequest, command_ids: Sequence[str]) -> list[CommandView]:
     """Load each command once, omitting any that was archived meanwhile."""
-    views = [await visit.at.status.view(command_id) for command_id in dict.fromkeys(command_ids)]
+    if not command_ids:
+        return []
+    distinct = dict.fromkeys(command_ids)
+    views = await visit.at.store.read(lambda conn: read_each(conn, distinct, visit.at.status.read_view))
     return [view for view in views if view is not None]
 
 
 async def _undoable(visit: OperatorRequest, views: Sequence[CommandView]) -> set[str]:
     """Return the IDs of the commands that the operator can undo."""
-    sagas = filter(None, [await visit.at.status.saga(view.command_id) for view in views])
-    return {saga.root.command_id for saga in sagas if await undo_offer(visit, saga.root) is None}
+    if not views:
+        return set()
+
+    def is_undoable(conn: Connection, command_id: str) -> bool:
+        root = registry.find(conn, command_id)
+        return root is not None and read_undo_offer(visit, conn, root) is None
+
+    command_ids = [view.command_id for view in views]
+    answers = await visit.at.store.read(lambda conn: read_each(conn, command_ids, is_undoable))
+    return set(compress(command_ids, answers))
 
 
 def _share_rows(waiting: Sequence[WaitingRequest]) -> list[WaitingRequest]:

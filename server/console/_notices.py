@@ -9,11 +9,12 @@ from typing import Final
 from execution.core._principals import person_in_name
 from execution.policy.restrictions import ITSELF
 from execution.store._access import authority
+from execution.store._batches.lockstep import read_each
 from execution.views._conditions import WEBHOOK_FAILING
 from server._access.access import agents_access
 from server._conditions.current import current_conditions
 from server.console._layout.wording import display_name, restriction_headline
-from server.console._visibility import can_see
+from server.console._visibility import visible_commands
 from server.console.rendering import OperatorRequest
 from server.jobs._bot_status import list_bots
 from server.jobs._reminders import ACCESS_ENDING, EXPIRED, PERSON_ENDING, RECONFIGURED, load_reminders
@@ -115,10 +116,15 @@ async def _reminders(visit: OperatorRequest) -> list[Notice]:
         if each.kind in (ACCESS_ENDING, PERSON_ENDING) and not each.page
         if viewer.sees_all or viewer.name in (each.subject, person_in_name(each.subject))
     ]
-    expired = [each for each in reminders if each.kind == EXPIRED and await can_see(visit, each.subject)]
-    blocked = [each for each in reminders if each.kind == RECONFIGURED and await can_see(visit, each.subject)]
-    for each in (*blocked, *expired[-_EXPIRED_SHOWN:]):
-        title = await store.read(partial(describe_change, root_id=each.subject))
+    about_commands = [each for each in reminders if each.kind in (EXPIRED, RECONFIGURED)]
+    visible = set(await visible_commands(visit, [each.subject for each in about_commands]))
+    expired = [each for each in about_commands if each.kind == EXPIRED and each.subject in visible]
+    blocked = [each for each in about_commands if each.kind == RECONFIGURED and each.subject in visible]
+    shown = [*blocked, *expired[-_EXPIRED_SHOWN:]]
+    if not shown:
+        return notices
+    titles = await store.read(lambda conn: read_each(conn, [each.subject for each in shown], describe_change))
+    for each, title in zip(shown, titles, strict=True):
         headline = each.headline.replace(each.subject, f"“{title}”")
         notices.append(Notice(headline=headline, detail=each.fix, link=f"/commands/{each.subject}", link_text="See it"))
     return notices

@@ -13,11 +13,13 @@ from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState
 from execution.policy._permissions import Action
 from execution.store._access import authority
+from execution.store._commands import registry
+from execution.store.connection import Connection
 from server._approvals.approvals import load_last_request
 from server._approvals.undo_outlook import outlook_of
 from server._history.lookup import saga_of
 from server._permissions.policy import may
-from server._repair.proposals import require_other_approver
+from server._repair.proposals import check_other_approver
 from server._repair.undo import start_undo, undo_obstacle
 from server.console._approvals.queue import change_shown
 from server.console._layout.change import Change
@@ -30,16 +32,21 @@ _POLL_S: Final = 0.05
 
 async def undo_offer(visit: OperatorRequest, root: Command) -> str | None:
     """Return None if the operator can undo the command. Otherwise return why not, or "" to say nothing."""
+    return await visit.at.store.read(lambda conn: read_undo_offer(visit, conn, root))
+
+
+def read_undo_offer(visit: OperatorRequest, conn: Connection, root: Command) -> str | None:
+    """Like `undo_offer`, in a snapshot that is already open."""
     is_offered = root.is_terminal and may(visit.at.config.settings, visit.operator, Action.UNDO, root)
     if not is_offered:
         return ""
-    if (obstacle := await undo_obstacle(visit.at, root.command_id, visit.operator)) is not None:
+    if (obstacle := undo_obstacle(visit.at, conn, root, visit.operator)) is not None:
         return obstacle
     freezes = (authority.FROZEN_ALL, f"freeze:tenant:{root.tenant}", f"freeze:site:{root.site}")
-    if await visit.at.store.read(lambda conn: authority.restricted_scopes(conn, freezes)):
+    if authority.restricted_scopes(conn, freezes):
         return "It can be undone once the freeze is lifted."
     try:
-        await require_other_approver(visit.at, await saga_of(visit.at, root.command_id), PERSON + visit.operator)
+        check_other_approver(visit.at, conn, registry.load_saga(conn, root.command_id), PERSON + visit.operator)
     except CommandFailed as error:
         return error.message
     return None

@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from enum import Enum, auto
+from functools import partial
+from itertools import compress
 from typing import Final
 
 from execution.store._approvals import pending
+from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from server._approvals.approvals import RequestScreen
+from server._permissions.viewer import Viewer
 from server.configuration.roles import OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 
 _COMMAND_ID: Final = re.compile(r"cmd_\w+")
+_HIDDEN_NOTE: Final = "Another proposal, which you cannot see, may change the same object."
 
 
 class Audience(Enum):
@@ -40,20 +46,43 @@ async def check_route(visit: OperatorRequest, audience: Audience = Audience.SEES
         raise CommandFailed("not_found", "This page does not exist, or is outside your roles and systems.")
 
 
-async def can_see(visit: OperatorRequest, command_id: str) -> bool:
-    """Whether the person may see this command."""
-    return visit.viewer.sees_all or await visit.at.store.read(lambda conn: _sees_command(visit, conn, command_id))
+async def visible_commands(visit: OperatorRequest, command_ids: Sequence[str]) -> list[str]:
+    """Return those of the commands that the person may see."""
+    if visit.viewer.sees_all or not command_ids:
+        return list(command_ids)
+    return await visit.at.store.read(lambda conn: visible_among(visit, conn, command_ids))
+
+
+def visible_among(visit: OperatorRequest, conn: Connection, command_ids: Sequence[str]) -> list[str]:
+    """Like `visible_commands`, in a snapshot that is already open."""
+    viewer = visit.viewer
+    if viewer.sees_all:
+        return list(command_ids)
+    return list(compress(command_ids, read_each(conn, command_ids, partial(_sees_command, viewer))))
 
 
 async def without_hidden_commands(visit: OperatorRequest, shown: RequestScreen) -> RequestScreen:
     """Leave out the recent calls and the notes that name commands which the person may not see."""
     if visit.viewer.sees_all:
         return shown
-    notes = []
-    for note in shown.notes:
-        visible = [await can_see(visit, each) for each in _COMMAND_ID.findall(note)]
-        notes.append(note if all(visible) else "Another proposal, which you cannot see, may change the same object.")
-    recent = [each for each in shown.recent if await can_see(visit, each.command_id)]
+    return await visit.at.store.read(lambda conn: each_without_hidden_commands(visit, conn, [shown])[0])
+
+
+def each_without_hidden_commands(
+    visit: OperatorRequest, conn: Connection, screens: Sequence[RequestScreen]
+) -> list[RequestScreen]:
+    """Like `without_hidden_commands` for a list, in a snapshot that is already open."""
+    if visit.viewer.sees_all:
+        return list(screens)
+    named = {command_id for shown in screens for note in shown.notes for command_id in _COMMAND_ID.findall(note)}
+    named.update(each.command_id for shown in screens for each in shown.recent)
+    visible = set(visible_among(visit, conn, sorted(named)))
+    return [_naming_only(visible, shown) for shown in screens]
+
+
+def _naming_only(visible: set[str], shown: RequestScreen) -> RequestScreen:
+    notes = [note if visible.issuperset(_COMMAND_ID.findall(note)) else _HIDDEN_NOTE for note in shown.notes]
+    recent = [each for each in shown.recent if each.command_id in visible]
     return replace(shown, notes=tuple(dict.fromkeys(notes)), recent=tuple(recent))
 
 
@@ -61,10 +90,10 @@ def _sees_subject(visit: OperatorRequest, conn: Connection) -> bool:
     named = visit.request.path_params
     if "review_id" in named:
         review = pending.find_review(conn, named["review_id"]) if named["review_id"].isprintable() else None
-        return review is not None and _sees_command(visit, conn, review.root_id)
-    return "command_id" not in named or _sees_command(visit, conn, named["command_id"])
+        return review is not None and _sees_command(visit.viewer, conn, review.root_id)
+    return "command_id" not in named or _sees_command(visit.viewer, conn, named["command_id"])
 
 
-def _sees_command(visit: OperatorRequest, conn: Connection, command_id: str) -> bool:
+def _sees_command(viewer: Viewer, conn: Connection, command_id: str) -> bool:
     found = registry.find(conn, command_id) if _COMMAND_ID.fullmatch(command_id) else None
-    return found is not None and visit.viewer.sees(registry.find(conn, found.root_id))
+    return found is not None and viewer.sees(registry.find(conn, found.root_id))

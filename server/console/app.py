@@ -29,7 +29,7 @@ from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
 from server.console import _pictures, _rejections, pages, signing
 from server.console._access import AccessPages
-from server.console._approvals import emergency, export, queue
+from server.console._approvals import emergency, export, selected
 from server.console._approvals.all_changes import all_changes_csv, all_changes_page, deleted_download
 from server.console._approvals.new_preview import request_new_preview
 from server.console._approvals.own_proposals import confirm_agent, withdraw_proposal
@@ -101,6 +101,8 @@ HEADERS: Final[Mapping[str, str]] = {
 Endpoint = Callable[[Request], Awaitable[Response]]
 Deed = Callable[[OperatorRequest, Mapping[str, str]], Awaitable[str]]
 """Handles a form and returns the path to go to next."""
+_Step = Callable[[OperatorRequest, Mapping[str, str]], Awaitable[dict[str, Any]]]
+"""Continues what a form has begun, and returns the whole response."""
 
 log = logging.getLogger("remit.console")
 
@@ -127,7 +129,8 @@ def console_app(at: Installation) -> ASGIApp:
         door.page("/connect/{decision_id}", consent.confirm, Audience.EVERYONE),
         door.form("/connect/{decision_id}", consent.sign, Audience.EVERYONE),
         door.page("/queue", inbox_page, Audience.EVERYONE),
-        door.form("/queue", queue.approve_selection, Audience.EVERYONE),
+        door.form("/queue", selected.approve_selection, Audience.EVERYONE),
+        door.form(selected.NEXT_PATH, selected.approve_next, Audience.EVERYONE),
         door.form("/undo/{command_id}", request_undo, Audience.APPROVERS),
         *_own_change_routes(door),
         door.form("/rejections", _rejections.prepare_rejections, Audience.APPROVERS),
@@ -243,7 +246,7 @@ class SessionGuard:
         """Return the route of a guarded page."""
         return Route(path, self.guard_page(show, audience), methods=["GET"])
 
-    def form(self, path: str, deed: Deed, audience: Audience = Audience.SEES_ALL) -> Route:
+    def form(self, path: str, deed: Deed | _Step, audience: Audience = Audience.SEES_ALL) -> Route:
         """Return the route of a guarded form."""
         return Route(path, self.guard_form(deed, audience), methods=["POST"])
 
@@ -264,7 +267,7 @@ class SessionGuard:
 
         return guarded_endpoint
 
-    def guard_form(self, deed: Deed, audience: Audience = Audience.SEES_ALL) -> Endpoint:
+    def guard_form(self, deed: Deed | _Step, audience: Audience = Audience.SEES_ALL) -> Endpoint:
         """Wrap a form handler with origin, session and CSRF checks."""
 
         async def guarded_endpoint(request: Request) -> Response:
@@ -283,6 +286,8 @@ class SessionGuard:
             except CommandFailed as error:
                 log.info("%s was refused: %s", visit.session.operator, error.code)
                 return _error_response(409, error.code, f"{error.message} {signing.console_advice(error)}".strip())
+            if isinstance(go, dict):  # a step keeps the cookie, so that it can be repeated after a lost response
+                return json_response(200, go)
             answered = json_response(200, {"go": go})
             if name := self._sessions.renew(request.cookies[_cookie_name(request)]):
                 _set_session_cookie(request, answered, name)

@@ -104,11 +104,13 @@ def _reconfigured_changes(conn: Connection, tenant: str, catalog: Catalog) -> It
     scheduled = pending.scheduled_changes(conn, tenant, _COMMANDS_READ)
     if not scheduled:
         return
+    from execution.store._batches.lockstep import read_each
     from execution.views._scheduled import is_reconfigured, reconfiguration_fix
 
-    for command_id in scheduled:
-        saga = registry.load_saga(conn, command_id)
-        if is_reconfigured(conn, saga, catalog):
+    sagas = read_each(conn, scheduled, registry.load_saga)
+    changed = read_each(conn, sagas, lambda conn, saga: is_reconfigured(conn, saga, catalog))
+    for command_id, saga, is_changed in zip(scheduled, sagas, changed, strict=True):
+        if is_changed:
             yield Reminder(
                 kind=RECONFIGURED,
                 subject=command_id,

@@ -122,6 +122,7 @@ ALSO_ON_POSTGRESQL = (
     "tests/server/people/test_outcome_events.py",
     "tests/server/console/test_console.py::test_console_actions_are_signed_recorded_and_applied",
     "tests/server/console/test_console.py::test_review_can_be_ruled_on_in_the_console",
+    "tests/server/console/test_inbox_queries.py",
     "tests/server/console/test_pages.py::test_command_list_can_be_searched",
     "tests/server/console/test_pages.py::test_paging",
     "tests/server/console/test_passkeys.py::test_an_invitation_works_once",

@@ -65,16 +65,25 @@ def stuck_writes(conn: Connection, tenant: str, since_ms: int) -> list[StuckWrit
     """Return the writes that got stuck since that time, newest first, unless they were undone or their plan runs."""
     recent = select(C.command_id).where(is_recent(tenant), C.state == State.SUCCESS.value)
     observed = _observations(conn, _DOCUMENTS.where(_ATTACHED.root_id.in_(recent)).order_by(_ATTACHED.seq))
-    found = []
-    for root_id, seen in sorted(observed.items(), key=lambda each: -each[1].since_ms):
-        root = registry.find(conn, root_id) if seen.needs_attention and seen.since_ms > since_ms else None
-        if root is None or is_group(root) or undone_by(conn, root):
-            continue
-        link = link_of(root)
-        job = registry.find(conn, link.group_id) if link else root
-        if job is not None and job.is_terminal:
-            found.append(StuckWrite(root, job, seen))
-    return found
+    newest_first = sorted(observed.items(), key=lambda each: -each[1].since_ms)
+    stuck = [(root_id, seen) for root_id, seen in newest_first if seen.needs_attention and seen.since_ms > since_ms]
+    if not stuck:
+        return []
+    from execution.store._batches.lockstep import read_each  # most journals have no such write
+
+    found = read_each(conn, stuck, lambda conn, each: _unless_settled(conn, *each))
+    return [each for each in found if each is not None]
+
+
+def _unless_settled(conn: Connection, root_id: str, seen: Observation) -> StuckWrite | None:
+    root = registry.find(conn, root_id)
+    if root is None or is_group(root) or undone_by(conn, root):
+        return None
+    link = link_of(root)
+    job = registry.find(conn, link.group_id) if link else root
+    if job is None or not job.is_terminal:
+        return None
+    return StuckWrite(root, job, seen)
 
 
 def _observations(conn: Connection, documents: Select[str, bytes]) -> dict[str, Observation]:

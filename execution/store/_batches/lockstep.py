@@ -42,7 +42,7 @@ def read_each(conn: Connection, items: Iterable[Item], read: Callable[[Connectio
     return [reader.result for reader in readers]
 
 
-def _fetch(conn: Connection, queries: Sequence[Statement]) -> Sequence[Sequence[Any]]:
+def _fetch(conn: Connection | _ItemConnection, queries: Sequence[Statement]) -> Sequence[Sequence[Any]]:
     if isinstance(conn, _ItemConnection):  # the outer list combines them with those of its other items
         return conn.fetch(queries)
     return fetch_combined(conn, queries)

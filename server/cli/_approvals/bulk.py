@@ -7,8 +7,9 @@ or removed text, must be approved one at a time. The usual rules on who may appr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, replace
+from collections import deque
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -80,6 +81,42 @@ class BulkApprovalItem:
         }
 
 
+@dataclass(slots=True, kw_only=True)
+class _Progress:
+    """How far the approvals have got. `unknown` is the command whose approval is being recorded."""
+
+    untried: deque[BulkApprovalItem]
+    refused: list[dict[str, str]]
+    approved: list[str] = field(default_factory=list)
+    blocked: dict[str, list[str]] = field(default_factory=dict)
+    unknown: str | None = None
+
+    @property
+    def has_stopped_early(self) -> bool:
+        return self.unknown is not None or bool(self.untried)
+
+    def document(self) -> dict[str, Any]:
+        stopped = None
+        if self.has_stopped_early:
+            stopped = {"unknown": self.unknown, "not_tried": [item.shown.approval.root_id for item in self.untried]}
+        return {"approved": self.approved, "refused": self.refused, "blocked_by": self.blocked, "stopped": stopped}
+
+    def lines(self) -> Iterator[RenderableType]:
+        for each in self.refused:
+            yield text_line(f"Not approved: {each['content_hash']}: {each['code'].replace('_', ' ')}", "yellow")
+        for command_id, reasons in self.blocked.items():
+            yield from (text_line(f"{command_id}: {reason}", "yellow") for reason in reasons)
+        if not self.has_stopped_early:
+            return
+        yield text_line("Stopped before the end of the list.", "bold yellow")
+        for command_id in self.approved:
+            yield text_line(f"Approved: {command_id}")
+        if self.unknown is not None:
+            yield text_line(f"It is not known whether {self.unknown} was approved. Run `remit status {self.unknown}`.")
+        for item in self.untried:
+            yield text_line(f"Not approved: {item.shown.approval.root_id}", "yellow")
+
+
 async def approve_many(
     at: Installation,
     chosen: ApprovalFilter,
@@ -104,31 +141,36 @@ async def approve_many(
         [item for item in items if item.content_hash in hashes] if hashes else _confirm_items(items, documents, output)
     )
     missing = set(hashes) - {item.content_hash for item in wanted}
-    refused = [{"content_hash": lost, "code": "not_as_shown"} for lost in sorted(missing)]
-    approved: list[str] = []
-    blocked: dict[str, list[str]] = {}
-    signing, selection = key(), Selection(at)
+    progress = _Progress(
+        untried=deque(sorted(wanted, key=lambda item: proposal_order(item.shown.saga.root))),
+        refused=[{"content_hash": lost, "code": "not_as_shown"} for lost in sorted(missing)],
+    )
+    signing = key()
     try:
-        for item in sorted(wanted, key=lambda item: proposal_order(item.shown.saga.root)):
-            why = item.apart or await _approve_item(selection, item, signing)
-            if why is None:
-                approved.append(item.shown.approval.root_id)
-                blocked[approved[-1]] = await approvals.remaining_blockers(at, item.shown)
-            else:
-                refused.append({"content_hash": item.content_hash, "code": why})
+        await _approve_in_turn(at, progress, signing, output)
     finally:  # report the approvals already given, even after Ctrl-C
-        told = [
-            text_line(f"Not approved: {each['content_hash']}: {each['code'].replace('_', ' ')}", "yellow")
-            for each in refused
-        ]
-        told += [
-            text_line(f"{command}: {reason}", "yellow") for command, reasons in blocked.items() for reason in reasons
-        ]
-        done = text_line(f"{len(approved)} approved by {signing.name}.", "bold green")
-        output.show({"items": documents, "approved": approved, "refused": refused, "blocked_by": blocked}, *told, done)
+        done = text_line(f"{len(progress.approved)} approved by {signing.name}.", "bold green")
+        output.show({"items": documents, **progress.document()}, *progress.lines(), done)
     if not output.as_json and on_terminal():
-        await show_outcomes(at, [each for each in approved if not blocked[each]], output, home)
-    return ExitCode.FAILED if refused else ExitCode.OK
+        await show_outcomes(at, [each for each in progress.approved if not progress.blocked[each]], output, home)
+    return ExitCode.FAILED if progress.refused else ExitCode.OK
+
+
+async def _approve_in_turn(at: Installation, progress: _Progress, key: OperatorKey, output: Output) -> None:
+    selection = Selection(at)
+    total = len(progress.untried)
+    while progress.untried:
+        item = progress.untried.popleft()
+        command_id = item.shown.approval.root_id
+        progress.unknown = command_id
+        why = item.apart or await _approve_item(selection, item, key)
+        progress.unknown = None
+        if why is not None:
+            progress.refused.append({"content_hash": item.content_hash, "code": why})
+            continue
+        progress.approved.append(command_id)
+        output.note(f"Approved {len(progress.approved)} of {total}: {command_id}")
+        progress.blocked[command_id] = await approvals.remaining_blockers(at, item.shown)
 
 
 async def _load_item(at: Installation, command_id: str) -> BulkApprovalItem:

@@ -16,6 +16,7 @@ from execution.policy._permissions import OWN_CHANGE, Action, emergency_review_r
 from execution.policy.approvers import approval_statement
 from execution.store._approvals import emergencies
 from execution.store._approvals.emergencies import EmergencyApproval
+from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text.invisible_chars import escape_invisible
@@ -76,14 +77,17 @@ def list_emergencies(visit: OperatorRequest, conn: Connection, root_id: str = ""
     """Return the emergency approvals of one command, or else the unreviewed ones that the operator may see."""
     found = emergencies.of_command(conn, root_id) if root_id else emergencies.unreviewed(conn)
     people = known_operators(visit.at.config.settings) if found else {}
-    listed = []
-    for each in found:
+    viewer = visit.viewer
+
+    def list_if_visible(conn: Connection, each: emergencies.EmergencyApproval) -> ListedEmergency | None:
         root = registry.find(conn, each.root_id)
-        if visit.viewer.sees(root):
-            refusal = emergency_review_refusal(people, PERSON + visit.operator, PERSON + each.person, root)
-            title = command_title(registry.load_saga(conn, each.root_id)) if root else each.root_id
-            listed.append(ListedEmergency(each, refusal is None and each.reviewed_by is None, title))
-    return listed
+        if not viewer.sees(root):
+            return None
+        refusal = emergency_review_refusal(people, PERSON + visit.operator, PERSON + each.person, root)
+        title = command_title(registry.load_saga(conn, each.root_id)) if root else each.root_id
+        return ListedEmergency(each, refusal is None and each.reviewed_by is None, title)
+
+    return [each for each in read_each(conn, found, list_if_visible) if each is not None]
 
 
 async def review_emergency(visit: OperatorRequest, _: Mapping[str, str]) -> str:

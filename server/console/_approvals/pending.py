@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence, Sized
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from typing import Final
 
 from execution.core._person import is_own_change
 from execution.core._plans.groups import GROUP, link_of
 from execution.core._principals import PERSON
+from execution.core.command import Command
 from execution.core.states import Blocker, ReviewKind
 from execution.store._approvals import attention, pending
 from execution.store._approvals.attention import WaitingRequest
 from execution.store._approvals.pending import ReviewItem
 from execution.store._approvals.readiness import stuck_jobs
+from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store._commands.registry import RootFilter
 from execution.store._fleet import workers
@@ -81,10 +83,11 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     at, now_ms = visit.at, visit.now_ms
     repairs = OperatorVerb.REVIEW_RULE in visit.verbs
 
-    @cache
-    def concerns_operator(command_id: str) -> bool:
-        root = None if repairs or not command_id else registry.find(conn, command_id)
-        return repairs or (root is not None and visit.operator in approvers_for(at.config.settings, root))
+    def concerning_operator(command_ids: list[str]) -> set[str]:
+        if repairs:
+            return set(command_ids)
+        roots = _find_each(conn, command_ids)
+        return {root.command_id for root in roots if visit.operator in approvers_for(at.config.settings, root)}
 
     waiting = attention.waiting_requests(conn, at.tenant, now_ms)
     in_review = attention.roots_that_may_have_run(conn)  # their approval is listed once the review is closed
@@ -93,13 +96,15 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     proposals = _approvable(visit, conn, unheld)
     page = pending.sample_open_reviews(conn, at.tenant, ALIKE_SHOWN)
     sampled = _one_per_command(page.questions)
-    reviews = [each for each in sampled if concerns_operator(each.review.root_id)]
+    reviewed = concerning_operator([each.review.root_id for each in sampled])
+    reviews = [each for each in sampled if each.review.root_id in reviewed]
     unsampled = page.count - len(page.questions)
     more_reviews = unsampled if repairs else 0
     listed = {*(each.command_id for each in unheld), *(each.review.root_id for each in page.questions)}
 
     def unlisted(command_ids: list[str]) -> list[str]:
-        fresh = [each for each in command_ids if each not in listed and concerns_operator(each)]
+        concerning = concerning_operator([each for each in command_ids if each not in listed])
+        fresh = [each for each in command_ids if each in concerning]
         listed.update(fresh)
         return fresh
 
@@ -114,7 +119,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     dropped = attention.unwatched_failures(conn, at.tenant, _failures_since_ms(visit, DROPPED_SHOWN_MS))
     failed_ids += dropped[:LISTED_MAX]
     failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit))
-    failed = (registry.find(conn, command_id) for command_id in dict.fromkeys(failed_ids))
+    failed = _find_each(conn, failed_ids)
     own = _own_proposals(visit, conn, unheld, proposals)
     for_others = len(unheld) - len(proposals) - len(own) + len(sampled) - len(reviews) + unsampled - more_reviews
     return Attention(
@@ -124,11 +129,16 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         unknown=unlisted(list(registry.roots_with_unknown_outcome(conn, at.tenant, LISTED_MAX))),
         held=unlisted([root.command_id for root in stopped]),
         stalled=unlisted([due.root_id for due in overdue]),
-        failed=unlisted([root.command_id for root in failed if root and link_of(root) is None]),  # its plan is listed
+        failed=unlisted([root.command_id for root in failed if link_of(root) is None]),  # its plan is listed
         for_others=for_others if visit.viewer.sees_all else 0,
         own=own,
         emergencies=list_emergencies(visit, conn),
     )
+
+
+def _find_each(conn: Connection, command_ids: Sequence[str]) -> list[Command]:
+    found = read_each(conn, dict.fromkeys(command_ids), registry.find)
+    return [command for command in found if command is not None]
 
 
 def _own_proposals(
@@ -137,8 +147,8 @@ def _own_proposals(
     if not visit.at.config.settings.team.is_shared:
         return []
     listed = {each.command_id for each in approvable}
-    roots = (registry.find(conn, each.command_id) for each in waiting if each.command_id not in listed)
-    return [root.command_id for root in roots if root and is_own_change(root, visit.operator)][:LISTED_MAX]
+    roots = _find_each(conn, [each.command_id for each in waiting if each.command_id not in listed])
+    return [root.command_id for root in roots if is_own_change(root, visit.operator)][:LISTED_MAX]
 
 
 def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
@@ -154,16 +164,20 @@ def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
 def _approvable(visit: OperatorRequest, conn: Connection, waiting: list[WaitingRequest]) -> list[WaitingRequest]:
     """Keep what the operator may approve and has not approved. One token's calls of one tool share that answer."""
     settings, name = visit.at.config.settings, PERSON + visit.operator
-    allowed: dict[tuple[str, ...], bool] = {}
-    found = []
+    examples: dict[tuple[str, ...], str] = {}
     for each in waiting:
-        # Plans share a type, but each has its own systems.
-        kind = each.command_id if each.command_type == GROUP else each.command_type
-        if (key := (kind, each.site, each.principal, each.capability_id)) not in allowed:
-            allowed[key] = visit.operator in possible_approvers(settings, registry.load_saga(conn, each.command_id))
-        if allowed[key] and name not in (each.decided_by or "").split():
-            found.append(each)
-    return found
+        examples.setdefault(_kind_of(each), each.command_id)
+    sagas = read_each(conn, examples.values(), registry.load_saga)
+    allowed = {
+        kind for kind, saga in zip(examples, sagas, strict=True) if visit.operator in possible_approvers(settings, saga)
+    }
+    return [each for each in waiting if _kind_of(each) in allowed and name not in (each.decided_by or "").split()]
+
+
+def _kind_of(request: WaitingRequest) -> tuple[str, ...]:
+    # Plans share a type, but each has its own systems.
+    tool = request.command_id if request.command_type == GROUP else request.command_type
+    return tool, request.site, request.principal, request.capability_id
 
 
 def _failures_since_ms(visit: OperatorRequest, shown_ms: int = FAILURES_SHOWN_MS) -> int:

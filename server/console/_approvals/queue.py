@@ -1,7 +1,4 @@
-"""The proposals in the inbox: which can be selected, which comes next, and the approval of a selection.
-
-Each selected proposal has its own signed statement and passes the same checks as a single approval.
-"""
+"""The proposals in the inbox: what each row shows, which can be selected, and which comes next."""
 
 from __future__ import annotations
 
@@ -17,29 +14,27 @@ from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._calls.signed_changes import UNKNOWN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
-from execution.core._principals import PERSON
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
+from execution.store._batches.lockstep import read_each
+from execution.store.connection import Connection
 from execution.views._change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
 from server._approvals.call_summary import summarize_call
+from server._approvals.notes import is_too_outdated_to_run
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.recheck import is_outdated, recheck_selection
 from server._approvals.request import missing_diff_note
-from server._approvals.revisions import compare_with_rejected
-from server._approvals.selection import Selection
+from server._approvals.revisions import RevisionComparison, read_comparison
 from server.console._approvals.pending import load_attention
 from server.console._approvals.risks import Risk, risks_of
 from server.console._layout.change import Change, change_of
-from server.console._layout.wording import quoted_title
-from server.console._visibility import can_see, without_hidden_commands
+from server.console._visibility import each_without_hidden_commands, visible_commands
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed, ExitCode
 
 SEARCHED_MAX: Final = 1_000
 ARGUMENT_CHARS_MAX: Final = 2_000
-_SELECTED: Final = "approve-"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +44,7 @@ class QueueItem:
     shown: approvals.RequestScreen
     message: str
     excluded: str
+    is_outdated: bool
     change: Change | None = None
 
     @property
@@ -65,6 +61,15 @@ class QueueItem:
     def approval(self) -> ApprovalView:
         """The approvals given so far."""
         return approval_view(self.shown.saga)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _ListedRequest:
+    """A request, with the rest of what the journal must tell before it can be selected."""
+
+    shown: approvals.RequestScreen
+    is_outdated: bool
+    revision: RevisionComparison | None
 
 
 def sequence_of(root: Command) -> str:
@@ -88,13 +93,17 @@ async def next_page(visit: OperatorRequest, decided_id: str) -> str:
 
 async def change_shown(shown: approvals.RequestScreen | None) -> Change | None:
     """Lay out a request that has arguments. Articles and plans have their own layouts."""
+    return await asyncio.to_thread(_change_layout, shown)
+
+
+def _change_layout(shown: approvals.RequestScreen | None) -> Change | None:
     if not isinstance(shown, approvals.CustomApprovalScreen) or isinstance(shown, PlanApprovalScreen):
         return None
     linked = ("command_id", undoes(shown.saga.root))  # the page links to the command that an undo reverses
     arguments = {name: value for name, value in shown.arguments.items() if not linked[1] or (name, value) != linked}
     if arguments.get("title") == shown.title and shown.signed_diffs():  # the heading shows it
         del arguments["title"]
-    return await asyncio.to_thread(change_of, arguments, shown.signed_diffs())
+    return change_of(arguments, shown.signed_diffs())
 
 
 async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallView, Change, str]]:
@@ -116,28 +125,52 @@ async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallV
 
 
 async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> list[QueueItem]:
-    """Load the proposals with their contents."""
-    items: list[QueueItem] = []
-    for shown in await visit.at.store.read(lambda conn: approvals.read_pending_approvals(visit.at, conn, command_ids)):
-        items.append(await _queue_item(visit, shown))
-    return items
+    """Load the proposals with their contents, without those that someone else has just decided."""
+    if not command_ids:
+        return []
+
+    def read_journal(conn: Connection) -> list[_ListedRequest]:
+        return _read_listed(visit, conn, approvals.read_pending_approvals(visit.at, conn, command_ids))
+
+    requests = await visit.at.store.read(read_journal)
+    return await asyncio.to_thread(lambda: [_queue_item(visit, request) for request in requests])
 
 
-async def _queue_item(visit: OperatorRequest, shown: approvals.RequestScreen) -> QueueItem:
-    shown = await without_hidden_commands(visit, shown)
-    change = await change_shown(shown)
-    message = base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator))
+async def load_queue_item(visit: OperatorRequest, command_id: str) -> QueueItem:
+    """Like `queue_items` for one proposal. Raises CommandFailed if it does not await approval."""
+    shown = await approvals.load_pending_approval(visit.at, command_id)
+    (request,) = await visit.at.store.read(lambda conn: _read_listed(visit, conn, [shown]))
+    return await asyncio.to_thread(_queue_item, visit, request)
+
+
+def _read_listed(
+    visit: OperatorRequest, conn: Connection, screens: Sequence[approvals.RequestScreen]
+) -> list[_ListedRequest]:
+    def read_one(conn: Connection, shown: approvals.RequestScreen) -> _ListedRequest:
+        is_outdated = is_too_outdated_to_run(conn, shown.saga, visit.now_ms)
+        return _ListedRequest(shown=shown, is_outdated=is_outdated, revision=read_comparison(conn, shown))
+
+    return read_each(conn, each_without_hidden_commands(visit, conn, screens), read_one)
+
+
+def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
+    change = _change_layout(request.shown)
     return QueueItem(
-        shown=shown, message=message, excluded=await _exclusion_reason(visit, shown, change), change=change
+        shown=request.shown,
+        message=base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(request.shown, visit.operator)),
+        excluded=_exclusion_reason(visit, request, change),
+        is_outdated=request.is_outdated,
+        change=change,
     )
 
 
-async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScreen, change: Change | None) -> str:
+def _exclusion_reason(visit: OperatorRequest, request: _ListedRequest, change: Change | None) -> str:
+    shown = request.shown
     if not visit.can_sign_approvals:
         return "Only your passkey can approve it."
     if isinstance(shown, PlanApprovalScreen):
         return f"A plan of {len(shown.group.calls)} call{'s' * (len(shown.group.calls) != 1)}."
-    if await is_outdated(visit.at, shown):
+    if request.is_outdated:
         return "It is out of date, so nothing would be written."
     if shown.high_risk:
         return "It is high-risk."
@@ -158,7 +191,7 @@ async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScre
     size = sum(len(name) + len(text) for rows in others for name, text in rows) + (change.size if change else 0)
     if size > ARGUMENT_CHARS_MAX or (shown.live and shown.has_shortened_diff()):
         return "It is too long for this list."
-    revision = await compare_with_rejected(visit.at, shown)
+    revision = request.revision
     return f"An earlier version was {revision.decision}." if revision and revision.same_object else ""
 
 
@@ -169,50 +202,9 @@ async def selected_views(
     selected = list(dict.fromkeys(name.partition("-")[2] for name in form if name.startswith(prefixes)))
     if not 1 <= len(selected) <= BATCH_MAX:
         raise CommandFailed(ErrorCode.USAGE, f"Select between 1 and {BATCH_MAX} proposals.", "", ExitCode.USAGE)
-    views = []
-    for command_id in selected:
-        view = await visit.at.status.view(command_id)
-        if view is None or view.command_id != command_id or not await can_see(visit, command_id):
-            raise CommandFailed("unknown_command", "A selected proposal does not exist.", "Reload the page.")
-        views.append(view)
-    return sorted(views, key=lambda view: (view.created_at_ms, view.command_id))
-
-
-async def approve_selection(visit: OperatorRequest, form: Mapping[str, str]) -> str:
-    """Approve each selected proposal that is still as it was shown, and report the others."""
-    views, approved, notes = await selected_views(visit, form, (_SELECTED,)), [], []
-    selection, interrupted = Selection(visit.at), set[tuple[str, str, str]]()
-    await recheck_selection(visit.at, [view.command_id for view in views], PERSON + visit.operator)
-    for view in views:
-        title, sequence = quoted_title(view), (view.principal, view.object_kind, view.site)
-        if sequence in interrupted:
-            notes.append(f"{title} was skipped, because it follows a skipped call.")
-            continue
-        try:
-            notes += await _approve_proposal(visit, selection, view.command_id, form)
-            approved.append(view.command_id)
-        except CommandFailed as error:
-            notes.append(f"{title} was skipped: {error.message.removeprefix('Nothing was changed: ')}")
-            interrupted |= {sequence} if wrapped_tool_name(view.intent) else set()
-    summary = " ".join([f"Approved {len(approved)} of {len(views)}.", *dict.fromkeys(notes)])
-    if not approved:
-        raise CommandFailed("not_approved", summary, "Reload the page.")
-    visit.session.remember_decision(approved)
-    visit.session.selection = approved
-    visit.session.told = f"{summary} The results appear below."
-    return "/queue"
-
-
-async def _approve_proposal(
-    visit: OperatorRequest, selection: Selection, command_id: str, form: Mapping[str, str]
-) -> list[str]:
-    """Approve one proposal, and return what it still waits for."""
-    shown = await approvals.load_pending_approval(visit.at, command_id)
-    if await is_outdated(visit.at, shown):
-        raise CommandFailed("out_of_date", "it is out of date. Open it to preview it again.")
-    if reason := (await _queue_item(visit, shown)).excluded:
-        raise CommandFailed("not_confirmed", f"approve it on its own page. {reason}")
-    content_hash, signature = form[_SELECTED + command_id], form.get(f"signature-{command_id}", "")
-    decided = await selection.approve(shown, content_hash, visit.operator, signature)
-    others = [] if decided.is_complete else [f"Another person must also approve “{shown.title}”."]
-    return [*others, *await approvals.remaining_blockers(visit.at, shown)]
+    visible = await visible_commands(visit, selected)
+    views = await visit.at.store.read(lambda conn: read_each(conn, visible, visit.at.status.read_view))
+    found = [view for view in views if view is not None]
+    if [view.command_id for view in found] != selected:
+        raise CommandFailed("unknown_command", "A selected proposal does not exist.", "Reload the page.")
+    return sorted(found, key=lambda view: (view.created_at_ms, view.command_id))

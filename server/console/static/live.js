@@ -65,7 +65,7 @@ async function refresh() {
 async function keepRefreshing() {
   const began = performance.now();
   if (!outdated && !regions().length) return;
-  if (!document.hidden) await refresh();
+  if (!document.hidden && !("busy" in document.body.dataset)) await refresh();
   // A slow console is asked less often.
   setTimeout(keepRefreshing, REFRESH_MS + Math.min(4 * (performance.now() - began), 15000));
 }

@@ -1,5 +1,6 @@
 """A flood of proposals is grouped in listings and alerts, while each approval still covers one hash."""
 
+import json
 import sqlite3
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -11,6 +12,7 @@ import pytest
 import typer
 
 from execution.store._access.token_replays import ReplayedToken, record_replay
+from execution.store.errors import StoreUnavailable
 from server.agent_api import gateway
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_for_inspection, open_installation
@@ -178,6 +180,35 @@ async def test_answering_no_leaves_the_proposal_waiting_and_says_how_to_reject_i
     assert (done.code, states(world)[waiting]) == (1, "PENDING")
     assert "you did not answer yes" in said
     assert f"`remit reject {waiting} " in said
+
+
+@pytest.mark.behaviour("approve.many")
+async def test_bulk_approval_shows_its_progress_and_says_where_it_stopped(
+    world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await decided(world, **LOW)
+    first, second, third, fourth = await flood(world, 4)
+    approve = bulk_approvals.Selection.approve
+    lost_at = {second, third}
+
+    async def approve_and_lose_the_journal(selection: Any, shown: Any, *signed: str) -> Any:
+        recorded = await approve(selection, shown, *signed)
+        if shown.approval.root_id in lost_at:
+            raise StoreUnavailable("the connection was lost")
+        return recorded
+
+    monkeypatch.setattr(bulk_approvals.Selection, "approve", approve_and_lose_the_journal)
+    items = (await office.asks("approve", "--many", "--show")).document["items"]
+    named = [word for item in items for word in ("--hash", item["content_hash"])]
+    done = await office.asks("approve", "--many", *named, *key_of_olivia(office), as_json=False)
+    assert (done.code != 0, f"Approved 1 of 4: {first}" in done.stderr) == (True, True), done
+    told = (f"Approved: {first}", f"not known whether {second}", f"Not approved: {third}", f"Not approved: {fourth}")
+    assert all(each in done.stdout for each in told), done.stdout
+    assert [states(world)[each] for each in (first, third, fourth)] == ["APPROVED", "PENDING", "PENDING"]
+
+    done = await office.asks("approve", "--many", *named[4:], *key_of_olivia(office))
+    result, _ = json.JSONDecoder().raw_decode(done.stdout)  # the error follows it
+    assert (result["approved"], result["stopped"]) == ([], {"unknown": third, "not_tried": [fourth]})
 
 
 def of_medium_risk(office: Desk) -> dict[str, Any]:

@@ -53,8 +53,7 @@ async def test_a_conflict_within_a_selection_is_announced_and_its_results_are_co
     before = text(await ben.get("/"))
     assert (before.count("changes the same"), "“Rename to x” changes the same" in before) == (1, True)
     await ben.post("/queue", await ben.selection(*calls))
-    for each in calls[:2]:
-        await agent.ended(each)
-    await agent.settled(calls[2])
-    assert "Of the 3 that you approved together: 1 done, 1 went wrong, 1 held." in text(await ben.get("/"))
+    await agent.ended(calls[0])
+    assert [(await agent.settled(each))["state"] for each in calls[1:]] == ["AWAITING_APPROVAL"] * 2
+    assert "Of the 3 that you approved together: 1 done, 2 held." in text(await ben.get("/"))
     assert team.names() == ["x", "b", "c"]

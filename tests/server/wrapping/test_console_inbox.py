@@ -7,6 +7,8 @@ import re
 import pytest
 
 from execution.store._fleet import workers
+from execution.store.errors import StoreUnavailable
+from server._approvals import approvals
 from tests.server.console.visitor import forms, text
 from tests.server.wrapping.console import Operator, count_of, diff_of, operating
 from tests.server.wrapping.selections import MANY
@@ -112,6 +114,36 @@ async def test_a_selection_stops_at_a_call_that_was_decided_meanwhile(upstream, 
     await operator.post("/queue", selection)
     assert [(await agent.settled(call))["state"] for call in calls] == ["SUCCESS", "FAILED", "AWAITING_APPROVAL"]
     assert [call["arguments"]["path"] for call in upstream.received()] == ["a"]
+
+
+async def test_a_step_that_is_repeated_after_a_lost_commit_counts_once_and_keeps_the_order(
+    upstream, agent, operator, monkeypatch
+):
+    failing = await agent.propose("files_write_file", {"path": "a", "content": "x", "error": "Disk full"})
+    later = await agent.propose("files_write_file", {"path": "b", "content": "x"})
+    fields = await operator.selection(failing, later)
+    path = (await operator.post("/queue", fields | {"one_at_a_time": "yes"})).json()["go"]
+
+    async def step(status):
+        return (await operator.post(path, {"csrf": fields["csrf"], "command_id": status["command_id"]})).json()
+
+    approve = approvals.approve
+
+    async def approve_and_lose_the_journal(*arguments, **options):
+        await approve(*arguments, **options)
+        raise StoreUnavailable("the connection was lost")
+
+    assert (await step(later))["error"] == "usage", "no call overtakes an earlier one"
+    with monkeypatch.context() as patch:
+        patch.setattr(approvals, "approve", approve_and_lose_the_journal)
+        assert (await step(failing))["error"] == "unavailable"
+    stopped = await operator.get(f"/queue?selection={failing['command_id']}.{later['command_id']}.cmd_none.%00")
+    assert "Approved 1 of the 2 that you selected" in text(stopped)
+    assert [await step(failing), await step(failing)] == [{"approved": True}] * 2
+    assert await step(later) == {"approved": True, "go": "/queue"}
+    assert "Approved 2 of 2." in text(await operator.get("/queue"))
+    assert [(await agent.settled(call))["state"] for call in (failing, later)] == ["TOOL_ERROR", "AWAITING_APPROVAL"]
+    assert len(upstream.received()) == 1
 
 
 async def test_a_selection_is_rejected_without_a_reason_but_not_without_signatures(upstream, agent, operator):
