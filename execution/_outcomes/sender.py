@@ -40,6 +40,9 @@ SLOTS_PER_AGENT: Final = 8
 FIRST_RETRY_MS: Final = 1_000
 REST_S: Final = 1.0
 """How long a failure keeps its slot, so that a long backlog for a dead receiver cannot keep a worker busy."""
+REST_MAX_S: Final = 8.0
+"""That time grows to this while a receiver accepts nothing."""
+_FAILURES_PER_STEP: Final = 4 * SLOTS_PER_AGENT
 CANDIDATES_MAX: Final = 200
 """More than the slots, because a due command has to wait while another of its request is being sent."""
 
@@ -87,6 +90,7 @@ class OutcomeSender:
     poll_s: float = POLL_S
     _requests: QueuedRequests = field(default_factory=QueuedRequests)
     _deliveries: dict[asyncio.Task[None], str] = field(default_factory=dict)
+    _failures_in_a_row: Counter[str] = field(default_factory=Counter)
     _slot_freed: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def run(self) -> None:
@@ -164,12 +168,15 @@ class OutcomeSender:
         event = events[first].message
         failure = await self.receivers.post(first.principal, event)
         if failure is None:
+            del self._failures_in_a_row[first.principal]
             await self.store.transact(partial(self._record_sent, queued, event), locks=LOCKS)
             return
         if failure.code != first.error_code:
             log.info("the webhook of %s did not accept %s (%s)", first.principal, event.event_id, failure.code)
         await self.store.transact(partial(self._record_failure, queued, failure), locks=LOCKS)
-        await asyncio.sleep(REST_S)
+        self._failures_in_a_row[first.principal] += 1
+        steps = 1 + self._failures_in_a_row[first.principal] // _FAILURES_PER_STEP
+        await asyncio.sleep(min(REST_S * steps, REST_MAX_S))
 
     async def _read_report(self, claim: Claim) -> _Report:
         view = await self.statuses.view(claim.root_id)
