@@ -62,7 +62,7 @@ class Turn:
         """Whether the call may go on to its fence."""
         return not self.line.ahead and self.held_after is None
 
-    def fence_guard(self, root: Command, other: Guard | None, now_ms: int) -> Guard | None:
+    def fence_guard(self, root: Command, other: Guard | None) -> Guard | None:
         """Add the check of the turn to a fence's guard, which also records the write under its objects."""
         if self.order is WriteOrder.PARALLEL:
             return other
@@ -75,8 +75,8 @@ class Turn:
                 raise TurnLost(root.command_id)
             if other is not None:
                 other(conn, unit)
-            if self.objects:
-                writers.record_write(conn, root, self.objects, self.last_writes, now_ms)
+            if self.objects and unit.fence is not None:
+                writers.record_write(conn, root, self.objects, self.last_writes, unit.fence.now_ms)
 
         return guard
 

@@ -461,7 +461,7 @@ async def _commit_attempt_before_sending(
         await leased.commit(
             journal_attempt,
             fold=False,
-            guard=turn.fence_guard(leased.saga.root, guard, attempt.fenced_at_ms),
+            guard=turn.fence_guard(leased.saga.root, guard),
             locks=turn.fence_locks(leased.saga.root),
         )
     except UnknownCommit:

@@ -69,7 +69,7 @@ def ignores_writes_in_flight(patch):
 
 
 def checks_the_turn_only_before_the_fence(patch):
-    patch.setattr(_turns.Turn, "fence_guard", lambda self, root, other, now_ms: other)
+    patch.setattr(_turns.Turn, "fence_guard", lambda self, root, other: other)
 
 
 def ignores_running_writes_of_a_row(patch):
