@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.command import Command, Review, SagaState
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_init
@@ -257,7 +258,7 @@ def _offered_verdicts(row: Command, kind: ReviewKind, facts: Mapping[str, Any], 
     return ("compensate", *VERDICTS[kind]) if may_go else VERDICTS[kind]
 
 
-NO_WORKER: Final = "due_and_not_done"
+NO_WORKER: Final = ErrorCode.DUE_AND_NOT_DONE
 """The cause of an audit's review of a command that was due, and that no worker took up."""
 NOTED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT})
 """Informational reviews, about effects that stay as they are."""

@@ -28,6 +28,7 @@ from sqlalchemy import (
     update,
 )
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import UNDOES
 from execution.core.states import TERMINAL
 from execution.store._sql.statements import insert_new
@@ -44,7 +45,7 @@ from execution.store.schema import (
 LOCKS: Final = ("outcomes",)
 DELAY_MAX_MS: Final = 600_000
 PAUSE_MAX_MS: Final = 3_600_000
-RETRY_AFTER: Final = "retry_after"
+RETRY_AFTER: Final = ErrorCode.RETRY_AFTER
 """The code of a failure whose response said how long to wait."""
 _NOTE: Final = OUTCOME_QUEUE.c
 _SENT: Final = OUTCOMES_SENT.c
