@@ -168,6 +168,7 @@ async def test_a_preview_passes_a_backlog_of_approved_changes(tmp_path):
         async with at.working():
             await until_asked(cms, ROOMY.concurrent - 1)
             await at.ended(await at.offered(cms, "quick", 1))
+            assert cms.asked[ROOMY.concurrent - 1 :] == ["quick-0"]
 
 
 async def test_a_queued_command_that_is_cancelled_ends_before_its_turn(tmp_path):
