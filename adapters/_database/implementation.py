@@ -11,9 +11,9 @@ from adapters._database.reads import query, schema
 from adapters._database.setup.doctor import check
 from adapters._database.setup.privacy_check import sample_warnings
 from adapters._database.setup.replica import replica_warnings
-from adapters._database.statement.normal_form import normal_form
 from adapters._database.table_lookup import find_tables
 from adapters._database.undo.expiry import clear_expired
+from adapters._database.write.normal_form import normal_form
 from remit import Followed, Rejected
 
 __all__ = [

@@ -5,10 +5,10 @@ A plan has a row for each of its calls. A command from before schema 0020 has a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Final
 
-from sqlalchemy import ColumnElement, Connection, bindparam, delete, insert, literal_column, or_, select, update
+from sqlalchemy import Connection, bindparam, delete, insert, literal_column, or_, select, update
 
 from execution.core._plans.groups import GROUP
 from execution.core.command import Command
@@ -64,11 +64,6 @@ def commands_with_key(conn: Connection, tenant: str, normal_key: str) -> list[Co
         return roots
     not_failed = map(COMMAND.load, _NEWEST_NOT_FAILED.rows(conn, normal_key, tenant))
     return roots + [root for root in not_failed if root not in roots]
-
-
-def has_any_key(normal_keys: Collection[str]) -> ColumnElement[bool]:
-    """Return the condition that a row of `commands` has one of these keys."""
-    return select(_N.root_id).where(_N.root_id == C.command_id, _N.normal_key.in_(normal_keys)).exists()
 
 
 def has_unread(conn: Connection, command_type: str) -> bool:

@@ -12,7 +12,7 @@ from execution.core._calls.requests import request_key as key_of
 from execution.core.command import Command
 from execution.core.states import TERMINAL, State
 from execution.store import schema
-from execution.store._commands import artifacts, normal_forms
+from execution.store._commands import artifacts
 from execution.store._commands.registry import C
 from execution.store._sql import deferred
 from execution.store._sql.rows import COMMAND
@@ -133,6 +133,8 @@ def roots_with_open_attempts(
     own_values = select(_R.values_key).where(_R.root_id == C.command_id).scalar_subquery()
     has_values = or_(C.workflow_id.in_(values_keys), own_values.in_(values_keys))
     if normal_keys:
-        has_values = or_(has_values, normal_forms.has_any_key(normal_keys))
+        form = schema.NORMAL_FORMS.c
+        own_forms = select(form.root_id).where(form.root_id == C.command_id, form.normal_key.in_(normal_keys))
+        has_values = or_(has_values, own_forms.exists())
     wanted = select(C.command_id).where(C.command_id.in_(sending), C.state.not_in(sorted(TERMINAL)), has_values)
     return sorted(conn.scalars(wanted))
