@@ -77,8 +77,7 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
         by_fences = await index_entries(operator.at)
         for settled_ms in (_name_index.SETTLED_MS, 0):
             monkeypatch.setattr(_name_index, "SETTLED_MS", settled_ms)
-            found = {name: [each["command_id"] for each in await history(shop, name)] for name in expected}
-            assert found == expected
+            assert {name: [each["command_id"] for each in await history(shop, name)] for name in expected} == expected
             assert (await index_entries(operator.at) > by_fences) == (settled_ms == 0)
 
         undoing, undone = await history(shop, "customer 1")
