@@ -15,7 +15,7 @@ from execution.store._sql import bulk
 from execution.store._sql.statements import fetch_each
 from execution.store.connection import Statement
 
-_SQLITE_SIZES: Final = (4, 16, 64, 500)
+_SQLITE_SIZES: Final = (4, 10, 20, 50, 100, 200, 500)
 """How many queries a statement has room for. Each size is parsed once, and SQLite allows no more than 500."""
 _SQLITE_PARAMETERS_MAX: Final = 32_766
 _CASTS: Final = ((str, ""), (bool, "::bool"), (int, "::int8"), (float, "::float8"))
