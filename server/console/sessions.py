@@ -9,16 +9,13 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from capabilities import base64url
 from capabilities._passkeys import Passkey
 from execution.ports import Clock
 from execution.store._commands.acts import OperatorAct
 from server.configuration.settings import Settings
-
-if TYPE_CHECKING:
-    from server.console._approvals.selected import SelectionProgress
 
 IDLE_S: Final = 15 * 60.0
 WHOLE_S: Final = 8 * 3_600.0
@@ -35,7 +32,8 @@ class ConsoleSession:
     The operator logged in with `passkey`, or else with `key`. `asked` holds actions awaiting a signature, and `told`
     is the message to show on the next page. `upload` is the action that awaits its file, and `rejections` a
     selection that awaits its signature. `decided` lists the commands whose results the inbox shows, and
-    `selection` those of the latest decision if it approved a selection. `approving` is how far that has got.
+    `selection` those of the latest decision if it approved a selection. `_approvals.selected` keeps its progress in
+    `approving`.
 
     After single sign-on, `account_id` names the account, and any of the operator's passkeys can sign. `may_link` is
     set once the operator has signed `link_statement`.
@@ -53,7 +51,7 @@ class ConsoleSession:
     rejections: list[OperatorAct] = field(default_factory=list)
     decided: list[str] = field(default_factory=list)
     selection: list[str] = field(default_factory=list)
-    approving: SelectionProgress | None = None
+    approving: object = None
     account_id: str | None = None
     may_link: bool = False
     run_time: tuple[str, int] = ("", 0)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
-from typing import Final, NamedTuple
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, Select, select
 
@@ -26,6 +26,8 @@ _DOCUMENTS: Final = (
     .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, _ATTACHED.sha256 == schema.ARTIFACTS.c.sha256)
     .where(_ATTACHED.kind == AttachmentKind.READINESS.value)
 )
+_ReadEach = Callable[[Connection, Iterable[Any], Callable[[Connection, Any], Any]], list[Any]]
+"""Reads about each item of a list. The inbox passes `lockstep.read_each`, which belongs to a higher layer."""
 
 
 class StuckWrite(NamedTuple):
@@ -56,21 +58,21 @@ def recent_writes(conn: Connection, tenant: str, systems: Collection[str], since
     return list(conn.scalars(wanted.where(C.state == State.SUCCESS.value).order_by(C.completed_at_ms.desc())))
 
 
-def stuck_jobs(conn: Connection, tenant: str, since_ms: int) -> list[str]:
+def _in_turn(conn: Connection, items: Iterable[Any], read: Callable[[Connection, Any], Any]) -> list[Any]:
+    return [read(conn, item) for item in items]
+
+
+def stuck_jobs(conn: Connection, tenant: str, since_ms: int, read_each: _ReadEach = _in_turn) -> list[str]:
     """Return the recent commands that got stuck since that time and were not undone. A plan stands for its calls."""
-    return list(dict.fromkeys(each.job.command_id for each in stuck_writes(conn, tenant, since_ms)))
+    return list(dict.fromkeys(each.job.command_id for each in stuck_writes(conn, tenant, since_ms, read_each)))
 
 
-def stuck_writes(conn: Connection, tenant: str, since_ms: int) -> list[StuckWrite]:
+def stuck_writes(conn: Connection, tenant: str, since_ms: int, read_each: _ReadEach = _in_turn) -> list[StuckWrite]:
     """Return the writes that got stuck since that time, newest first, unless they were undone or their plan runs."""
     recent = select(C.command_id).where(is_recent(tenant), C.state == State.SUCCESS.value)
     observed = _observations(conn, _DOCUMENTS.where(_ATTACHED.root_id.in_(recent)).order_by(_ATTACHED.seq))
     newest_first = sorted(observed.items(), key=lambda each: -each[1].since_ms)
     stuck = [(root_id, seen) for root_id, seen in newest_first if seen.needs_attention and seen.since_ms > since_ms]
-    if not stuck:
-        return []
-    from execution.store._batches.lockstep import read_each  # most journals have no such write
-
     found = read_each(conn, stuck, lambda conn, each: _unless_settled(conn, *each))
     return [each for each in found if each is not None]
 

@@ -118,7 +118,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     failed_ids = attention.failed_after_approval(conn, at.tenant, _failures_since_ms(visit))
     dropped = attention.unwatched_failures(conn, at.tenant, _failures_since_ms(visit, DROPPED_SHOWN_MS))
     failed_ids += dropped[:LISTED_MAX]
-    failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit))
+    failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit), read_each)
     failed = _find_each(conn, failed_ids)
     own = _own_proposals(visit, conn, unheld, proposals)
     for_others = len(unheld) - len(proposals) - len(own) + len(sampled) - len(reviews) + unsampled - more_reviews

@@ -109,7 +109,7 @@ async def approve_next(visit: OperatorRequest, form: Mapping[str, str]) -> dict[
     """Approve the selection's next proposal, which the form names. A repeated request gets the same response."""
     command_id = form.get("command_id", "")
     progress = visit.session.approving
-    if progress is None:
+    if not isinstance(progress, SelectionProgress):
         raise _not_next_error()
     async with progress.lock:
         if command_id not in progress.outcomes:
