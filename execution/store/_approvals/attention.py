@@ -31,6 +31,19 @@ _A: Final = schema.APPROVALS.c
 _STEPS: Final = schema.COMMANDS.alias("steps").c
 HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
 """Whether a row of `commands` is a call whose tool returned an error."""
+_REQUEST: Final = schema.REQUESTS.c
+_LATER_REQUEST: Final = schema.REQUESTS.alias("later_request").c
+_LATER: Final = schema.COMMANDS.alias("later").c
+_WAS_MADE_UP_FOR: Final = exists().where(
+    _REQUEST.root_id == C.command_id,
+    _LATER_REQUEST.request_key == _REQUEST.request_key,
+    _LATER_REQUEST.principal == _REQUEST.principal,
+    _LATER_REQUEST.tool == _REQUEST.tool,
+    _LATER_REQUEST.number > _REQUEST.number,
+    _LATER.command_id == _LATER_REQUEST.root_id,
+    _LATER.ending == "completed",
+)
+"""Whether a later command for the same request has succeeded. A person might otherwise do the job a second time."""
 _HAS_PENDING_APPROVAL: Final = schema.REVIEWS.c.root_id.in_(
     select(_A.root_id).where(_A.state == ApprovalState.PENDING.value)
 )
@@ -97,6 +110,7 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
     """Return the recent commands that were approved and then failed, also in part or in their tool, newest first."""
     approved = exists().where(_A.root_id == C.command_id, _A.decided_by.is_not(None))
     failed = C.state.in_((State.FAILED.value, State.COMPENSATED.value)) & C.ending.not_in(_ENDED_ON_PURPOSE) & approved
+    failed &= ~_WAS_MADE_UP_FOR
     partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
     went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)) | HAS_TOOL_ERROR
     wanted = select(C.command_id).where(is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)

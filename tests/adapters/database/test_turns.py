@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+from functools import partial
 from unittest import mock
 
 from capabilities.keys import load_operator_key
 from execution.engine import orchestrator
 from execution.engine.attempts import execute
+from execution.store._approvals import attention
 from server._approvals import approvals
 from server._approvals.selection import Selection
 from server.app import open_installation
@@ -172,6 +174,19 @@ async def test_a_person_s_approval_does_not_carry_over_and_holds_no_turn(lite, t
         again = await agent.approve(returned[0])
         assert (await agent.approve(again))["state"] == "SUCCESS"
     assert balance(lite) == 7
+
+
+async def test_a_failed_ticket_needs_no_attention_once_its_retry_has_succeeded(lite, tmp_path):
+    async with shop(lite, tmp_path) as agent, open_installation(load_config(agent.desk.home)) as at:
+        listed = partial(attention.failed_after_approval, tenant=at.tenant, since_ms=0)
+        waiting = [await agent.propose(TOOL, arguments(credit(n)), request_id=f"T-{n}") for n in (1, 2)]
+        lite.sql("UPDATE customer SET credit = 50 WHERE id = 1")
+        failed = [(await agent.approve(each))["command_id"] for each in waiting]
+        again = await agent.propose(TOOL, arguments(credit(1)), request_id="T-1")
+        assert set(await at.store.read(listed)) == set(failed)
+        assert (await agent.approve(again))["state"] == "SUCCESS"
+        assert await at.store.read(listed) == failed[1:]
+    assert balance(lite) == 51
 
 
 async def test_a_change_of_other_columns_needs_no_new_approval(lite, tmp_path):
