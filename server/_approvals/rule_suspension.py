@@ -30,7 +30,7 @@ async def suspension_warning(at: Installation, root: Command) -> str:
     return (
         f"Rejecting this or requesting changes suspends approval rules for all calls of {', '.join(suspended)} by "
         f"{agent}, until a person approves one or {REJECTION_MS // _DAY_MS} days pass. "
-        "To stop only this proposal, cancel it instead."
+        "To stop only this proposal, cancel it instead, on its timeline page or with `remit cancel`."
     )
 
 

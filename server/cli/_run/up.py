@@ -524,7 +524,7 @@ class UpSession:
                 )
             if reads := self._describe_reads(decision):
                 rows["May read"] = reads
-                rows["Changes"] = "The agent can only propose them."
+                rows["Changes"] = "The agent can only propose them. A person approves each, or a rule that they signed."
         rows["Alerts"] = self._add_home_option_to_advice(describe_alerts(self.at.config))
         data, next_steps = self.client()
         team_data, team_steps = self._team_steps()

@@ -20,7 +20,7 @@ async def test_the_next_version_shows_the_comment_and_what_changed(world, office
     await olivia.does(await olivia.get(f"/approvals/{first}"), "reject", because="changes_requested", reason=COMMENT)
     returned = await world.settle(first)
     assert (returned.state, returned.next_action, returned.next_version) == ("COMPENSATED", "fix_input", 2)
-    assert COMMENT in text(await olivia.get(f"/commands/{first}"))
+    assert re.search(f"Sent back by olivia ?: {COMMENT}", text(await olivia.get(f"/commands/{first}")))
 
     second = await world.until_approval(proposal(content="Save 15 percent.", version=2, excerpt="Unasked"))
     assert (await world.view(first)).next_action == "stop"
