@@ -230,7 +230,7 @@ class OutcomeSender:
         now_ms = self.clock.now_ms()
         since_ms = min(queued[0].failing_since_ms or now_ms, now_ms)
         if failure.retry_after_s:
-            code = RETRY_AFTER
+            code: str = RETRY_AFTER
             delay_ms = int(min(failure.retry_after_s * 1000, PAUSE_MAX_MS))
         else:
             code = failure.code
