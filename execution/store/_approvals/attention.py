@@ -31,6 +31,7 @@ _A: Final = schema.APPROVALS.c
 _STEPS: Final = schema.COMMANDS.alias("steps").c
 HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
 """Whether a row of `commands` is a call whose tool returned an error."""
+_HAS_FAILED: Final = C.state.in_((State.FAILED.value, State.COMPENSATED.value))
 _REQUEST: Final = schema.REQUESTS.c
 _LATER_REQUEST: Final = schema.REQUESTS.alias("later_request").c
 _LATER: Final = schema.COMMANDS.alias("later").c
@@ -109,8 +110,7 @@ def roots_that_may_have_run(conn: Connection) -> set[str]:
 def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[str]:
     """Return the recent commands that were approved and then failed, also in part or in their tool, newest first."""
     approved = exists().where(_A.root_id == C.command_id, _A.decided_by.is_not(None))
-    failed = C.state.in_((State.FAILED.value, State.COMPENSATED.value)) & C.ending.not_in(_ENDED_ON_PURPOSE) & approved
-    failed &= ~_WAS_MADE_UP_FOR
+    failed = _HAS_FAILED & C.ending.not_in(_ENDED_ON_PURPOSE) & approved & ~_WAS_MADE_UP_FOR
     partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
     went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)) | HAS_TOOL_ERROR
     wanted = select(C.command_id).where(is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
@@ -119,7 +119,13 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
 
 def unwatched_failures(conn: Connection, tenant: str, since_ms: int) -> list[str]:
     """Return the approved commands that failed, newest first, however old their proposals are."""
-    return [each.command_id for each in dropped_writes(conn, tenant, since_ms) if each.ending not in _ENDED_ON_PURPOSE]
+    failed = [
+        each.command_id for each in dropped_writes(conn, tenant, since_ms) if each.ending not in _ENDED_ON_PURPOSE
+    ]
+    if not failed:
+        return []
+    settled = set(conn.scalars(select(C.command_id).where(C.command_id.in_(failed), _HAS_FAILED, _WAS_MADE_UP_FOR)))
+    return [command_id for command_id in failed if command_id not in settled]
 
 
 def versions_of(conn: Connection, command_ids: list[str]) -> list[tuple[str, int]]:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-from functools import partial
 from unittest import mock
 
 from capabilities.keys import load_operator_key
@@ -178,14 +177,20 @@ async def test_a_person_s_approval_does_not_carry_over_and_holds_no_turn(lite, t
 
 async def test_a_failed_ticket_needs_no_attention_once_its_retry_has_succeeded(lite, tmp_path):
     async with shop(lite, tmp_path) as agent, open_installation(load_config(agent.desk.home)) as at:
-        listed = partial(attention.failed_after_approval, tenant=at.tenant, since_ms=0)
+
+        def listed(conn):
+            return {
+                *attention.failed_after_approval(conn, at.tenant, 0),
+                *attention.unwatched_failures(conn, at.tenant, 0),
+            }
+
         waiting = [await agent.propose(TOOL, arguments(credit(n)), request_id=f"T-{n}") for n in (1, 2)]
         lite.sql("UPDATE customer SET credit = 50 WHERE id = 1")
         failed = [(await agent.approve(each))["command_id"] for each in waiting]
         again = await agent.propose(TOOL, arguments(credit(1)), request_id="T-1")
-        assert set(await at.store.read(listed)) == set(failed)
+        assert await at.store.read(listed) == set(failed)
         assert (await agent.approve(again))["state"] == "SUCCESS"
-        assert await at.store.read(listed) == failed[1:]
+        assert await at.store.read(listed) == {failed[1]}
     assert balance(lite) == 51
 
 
