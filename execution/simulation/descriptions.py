@@ -43,6 +43,12 @@ INVARIANTS: Final = {
     Invariant.CONSISTENT: "The data in the order and provisioning systems matches how each command ended.",
     Invariant.IN_ORDER: "An agent's approved calls of a wrapped server run one at a time, in the order proposed.",
     Invariant.SELECTION_HOLDS: "When a call fails, the later calls that were approved with it are held.",
+    Invariant.TAKES_TURNS: (
+        "Changes to the same rows are sent one at a time, and none fails only because another has outdated its preview."
+    ),
+    Invariant.RULE_KEEPS_CHANGES: (
+        "A rule approves a new preview only for an update that builds on what the other commands wrote."
+    ),
     Invariant.PLAN_IS_SIGNED: "A plan sends only the calls that its signature covers, even from an altered journal.",
     Invariant.PLAN_IN_ORDER: (
         "A plan's calls take effect once each and in order, and are undone in reverse. After a restore, a person can "
