@@ -66,9 +66,7 @@ async def approve_by_article(
         return found, lapse_reason(conn, leased.env.catalog, found.article, found.listed) if found else None
 
     evidence, lapse = await leased.env.store.hot(read_journal)
-    # A write that may have arrived cannot be cancelled. Only a resend settles it, and a person must approve that.
-    may_have_arrived = any(leased.saga.open_attempts(row.command_id) for row in leased.saga.members)
-    if lapse is not None and not may_have_arrived:
+    if lapse is not None and not _needs_resend(leased):
         return await leased.commit(partial(_cancel, lapse))
     why: str | None = _DIFFERS
     if lapse is not None:
@@ -231,6 +229,12 @@ def _reason_to_ask_again(leased: LeasedSaga, evidence: _Evidence) -> str | None:
     if was_restored and not evidence.step.is_harmless:
         return "the journal was restored from a backup, so it may have been sent already. Check that before approving"
     return None
+
+
+def _needs_resend(leased: LeasedSaga) -> bool:
+    """Whether a write may have arrived, and has no lookup. Only a resend settles that, so it cannot be cancelled."""
+    unsettled = (row for row in leased.saga.members if leased.saga.open_attempts(row.command_id))
+    return any(leased.action(row.command_id).unverified for row in unsettled)
 
 
 def _cancel(reason: str, draft: UnitOfWork) -> None:

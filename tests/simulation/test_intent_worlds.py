@@ -89,6 +89,11 @@ def test_a_harmless_step_whose_response_was_lost_ends_after_a_withdrawal():
     assert AddedStepWorld.schedule(SimulationDatabase(), 284).run().violations == ()
 
 
+@pytest.mark.parametrize("seed", [32, 39])
+def test_a_lost_step_with_a_lookup_is_cancelled_after_a_withdrawal(seed):
+    assert AddedStepWorld.schedule(SimulationDatabase(), seed).run().violations == ()
+
+
 def test_a_simulated_webhook_hears_every_outcome():
     report = run_all_schedules(sampled(8, full=100), world="outcomes", intents=WORLDS)
     assert report.failed == []
