@@ -775,7 +775,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
         first=9,
     ),
     "takes_an_error_after_the_body_for_a_refusal": _of(
-        takes_an_error_after_the_body_for_a_refusal, Invariant.NO_DUPLICATE, world=World.FOCUS, first=188
+        takes_an_error_after_the_body_for_a_refusal, Invariant.NO_DUPLICATE, world=World.FOCUS, first=214
     ),
     "takes_an_unreadable_answer_for_success": _of(
         takes_an_unreadable_answer_for_success, Invariant.SUCCESS_IS_TRUE, world=World.FOCUS, first=15
@@ -899,21 +899,21 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "untidy": _of(takes_for_trashed_what_stands, Invariant.ONE_IS_LEFT, world=World.FRONT, first=13),
     "careless": _of(writes_over_what_a_person_wrote, Invariant.NO_LOST_UPDATE, first=301),
     "contagious": _of(stops_every_tenant_at_once, Invariant.TENANTS_APART, world=World.TENANTS, first=1),
-    "sweeping": _of(takes_down_whatever_stands_there, Invariant.WITHDRAWN_ALONE, world=World.WITHDRAWN, first=149),
+    "sweeping": _of(takes_down_whatever_stands_there, Invariant.WITHDRAWN_ALONE, world=World.WITHDRAWN, first=183),
     "unsuspecting": _of(counts_nothing_before_the_end, Invariant.FOUND_WAITING, world=World.LYING, first=13),
     "fragile": _of(chokes_on_an_answer, Invariant.NOTHING_BREAKS),
     "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS, first=86),
     "possessive": _of(takes_what_is_shared_for_its_own, Invariant.SUCCESS_IS_TRUE, world=World.EDGE, first=40),
     "untimely": _of(sends_into_a_window_that_begins, Invariant.WINDOWS_HOLD, world=World.WINDOWS, first=90),
     "credulous": _of(trusts_any_marker, Invariant.SUCCESS_IS_TRUE, world=RestoreWorld, first=2),
-    "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=79),
+    "unmarked": _of(leaves_the_marker_of_an_undone_write, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=163),
     "literal": _of(takes_a_reworded_retry_for_a_correction, Invariant.ONE_PER_REQUEST, world=RequestWorld),
     "lumping": _of(merges_requests_with_the_same_values, Invariant.ONE_PER_REQUEST, world=RequestWorld),
     "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
     "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=57),
     "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=344),
-    "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=2029),
-    "eager": _of(makes_a_batch_for_every_request, Invariant.GHOSTS_KNOWN, world=BatchWorld, first=38),
+    "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=2494),
+    "eager": _of(makes_a_batch_for_every_request, Invariant.GHOSTS_KNOWN, world=BatchWorld, first=96),
     "dismissive": _of(fails_after_some_batches, Invariant.UNWOUND_IS_TRUE, world=BatchWorld),
-    "miscounting": _of(overlooks_a_batch_without_a_response, Invariant.SUCCESS_IS_TRUE, world=BatchWorld, first=49),
+    "miscounting": _of(overlooks_a_batch_without_a_response, Invariant.SUCCESS_IS_TRUE, world=BatchWorld, first=251),
 }
