@@ -94,7 +94,8 @@ def read_comparison(conn: Connection, shown: RequestScreen) -> RevisionCompariso
         candidates = _calls_awaiting_revision(root, conn)
     if not candidates:
         return None
-    new, revisions = _comparable_texts(conn, root, shown.subject), []
+    new = _comparable_texts(conn, root, shown.subject)
+    revisions: list[RevisionComparison] = []
     for saga in candidates:
         rejection, changes = saga.approvals[-1], None
         if (subject := full_subject(saga, rejection)) is not None:

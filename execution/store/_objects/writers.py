@@ -23,7 +23,7 @@ WRITES_MAX: Final = 2_000
 
 
 class LastWrites(NamedTuple):
-    """The latest write of each of some objects. It compares equal until one of them is written again."""
+    """The latest write of each of some objects."""
 
     writes: tuple[name_index.DatedWrite, ...] = ()
 
