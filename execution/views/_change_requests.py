@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from execution.admission.history import load_object_state
 from execution.admission.precedence import next_version
@@ -11,6 +12,9 @@ from execution.proposal import CommandView
 from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.views.presenter import Presenter
+
+NO_REASON: Final = "No reason given"
+"""What is signed when an approver leaves the reason empty."""
 
 
 def with_change_request(conn: Connection, view: CommandView, presenter: Presenter, revised_by: str) -> CommandView:

@@ -26,7 +26,9 @@ from server.installation import Installation
 
 CALLS_MAX: Final = 50
 CALLS_WITHIN_MS: Final = 7 * 86_400_000
-_NOT_COMPARED: Final = FOR_MACHINES | SHOWN_SEPARATELY | {"version", "authorized_until", "baseline"}
+_MISSING_TERMS: Final = frozenset({"new_tags", "new_categories"})
+"""These change when another article creates the term. The page lists them, and the article's own terms are compared."""
+_NOT_COMPARED: Final = FOR_MACHINES | SHOWN_SEPARATELY | _MISSING_TERMS | {"version", "authorized_until", "baseline"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,6 +102,8 @@ def read_comparison(conn: Connection, shown: RequestScreen) -> RevisionCompariso
         rejection, changes = saga.approvals[-1], None
         if (subject := full_subject(saga, rejection)) is not None:
             old = _comparable_texts(conn, root, with_revision(subject))
+            for old_url, new_url in _pictures_uploaded_again(subject, shown.subject):
+                old = {name: text.replace(old_url, new_url) for name, text in old.items()}
             pairs = {name: (old.get(name, ""), new.get(name, "")) for name in new | old}
             changes = {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
         same_object = saga.root.workflow_id == root.workflow_id or saga.root.command_id == corrected_id
@@ -151,6 +155,19 @@ def _comparable_texts(conn: Connection, root: Command, subject: dict[str, Any]) 
     if reference := subject.get("content_ref"):
         texts["content"] = stored_text(conn, reference)
     return texts
+
+
+def _pictures_uploaded_again(earlier: Mapping[str, Any], proposed: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the old and the new URL of each picture with the same bytes. A rejection deletes the first upload."""
+    old_urls = _picture_urls(earlier)
+    for sha256, new_url in _picture_urls(proposed).items():
+        if sha256 in old_urls:
+            yield old_urls[sha256], new_url
+
+
+def _picture_urls(subject: Mapping[str, Any]) -> dict[str, str]:
+    pictures = subject.get("pictures") or ()
+    return {each["sha256"]: each["url"] for each in pictures if each.get("sha256") and each.get("url")}
 
 
 def _arguments_as_text(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -28,6 +28,7 @@ from execution.proposal import AcceptedProposal, CommandView, Proposal
 from execution.store._batches.outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._access_end import BOT_INFIX
+from execution.views._change_requests import NO_REASON
 from execution.views._same_object import warnings_for_agent
 from server.agent_api._advice.access_notes import AccessNotes
 from server.agent_api._brief_tools import brief_texts
@@ -607,7 +608,7 @@ class GatewayTools:
                 status = await self._with_same_object_warnings(status)
             if self._recurring:
                 await self._recurring.note_delivery(view)
-        rejection = view.approval.rejection
+        rejection = None if view.approval.rejection == NO_REASON else view.approval.rejection
         if rejection and (view.revision_advice or len(rejection) <= _QUOTED_REASON_CHARS_MAX):
             status = status.model_copy(update={"say_to_user": f'{status.say_to_user} Reason given: "{rejection}"'})
         url = self._discovery.console_url(view)

@@ -13,6 +13,7 @@ from capabilities.keys import ACT_DOMAIN
 from execution.core.states import RejectionReason
 from execution.policy.signed_acts import act_statement
 from execution.store._commands.acts import OperatorAct
+from execution.views._change_requests import NO_REASON
 from server._access.signing import unsigned_act
 from server._history.lookup import find_status
 from server._repair.apply_act import apply_signed_act
@@ -20,7 +21,6 @@ from server.configuration.roles import OperatorVerb
 from server.console._approvals.queue import selected_views
 from server.console._layout.wording import quoted_title
 from server.console.rendering import OperatorRequest, render_page
-from server.console.signing import NO_REASON
 from server.exits import CommandFailed
 
 

@@ -26,6 +26,7 @@ from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
 from execution.views._cancellation import describe_cancellation
+from execution.views._change_requests import NO_REASON
 from execution.views.review_case import load_review_case
 from server._access.freezes import describe_scope
 from server._access.signing import next_act_time_ms, unsigned_act
@@ -40,8 +41,6 @@ from server.console._layout.wording import quoted_title
 from server.console._rulings import answers_of, ruling_consequence
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed, ExitCode
-
-NO_REASON: Final = "No reason given"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,6 +11,7 @@ from tests.integration.world import PROPOSER, decided, proposal
 from tests.server.console.visitor import forms, text
 from tests.support.console.signing import selection
 from tests.support.engine.proposals import waiting
+from tests.support.pictures import png
 
 COMMENT = "Make it <b>15</b> percent"
 
@@ -34,6 +35,32 @@ async def test_the_next_version_shows_the_comment_and_what_changed(world, office
     await world.settle(second)
     third = await world.until_approval(proposal(content="Sold out.", version=3))
     assert "revises" not in (await office.asks("approve", third, "--show")).document
+
+
+@pytest.mark.parametrize("is_same_picture", [True, False])
+async def test_a_revision_lists_a_picture_only_if_it_is_another_one(world, office, is_same_picture):
+    async def article(version, picture):
+        cover, inline = await world.stored(png(picture)), await world.stored(png(9))
+        content = f"Version {version}.\n\n![A bed]({inline})"
+        return proposal(content=content, version=version, featured_image=cover, tags=["cherries", "summer"])
+
+    first = await world.until_approval(await article(1, picture=1))
+    await office.asks("request-changes", first, "--comment", COMMENT)
+    await world.settle(first)
+    await world.published(proposal(article="other", title="Other", tags=["summer"]))
+    second = await world.until_approval(await article(2, picture=1 if is_same_picture else 2))
+
+    changes = (await office.asks("approve", second, "--show")).document["revises"]["changes"]
+    changed_lines = [line for line in changes.pop("content") if line.startswith(("-<", "+<"))]
+    assert changed_lines == ["-<p>Version 1.</p>", "+<p>Version 2.</p>"]
+    assert set(changes) == (set() if is_same_picture else {"image", "image on the site", "picture"})
+
+
+async def test_a_rejection_without_a_reason_quotes_none(world, olivia):
+    (command_id,) = await waiting(world, "One")
+    await olivia.does(await olivia.get(f"/approvals/{command_id}"), "reject", reason="")
+    assert (await world.settle(command_id)).state == "COMPENSATED"
+    assert "Reason given" not in text(await olivia.get(f"/commands/{command_id}"))
 
 
 async def test_an_unchanged_revision_is_pointed_out(world, office, olivia):
