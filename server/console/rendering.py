@@ -19,6 +19,7 @@ from execution.core._person import agent_with_person, person_of, requester_of, u
 from execution.core.command import Command
 from execution.policy._permissions import Action
 from execution.text.invisible_chars import escape_invisible
+from execution.views._change_requests import NO_REASON
 from execution.views.causes import explain_transport_error
 from server._approvals.call_summary import summarize_call
 from server._history.event_text import event_summary
@@ -128,6 +129,7 @@ _TEMPLATES.filters |= {
     "kind": wording.review_kind_title,
     "review_title": wording.review_title,
     "time": wording.render_time,
+    "json": wording.format_json,
     "coded": wording.render_with_code,
     "restriction": wording.restriction_headline,
     "who": wording.display_name,
@@ -137,6 +139,7 @@ _TEMPLATES.globals |= {
     "state": wording.state_badge,
     "result": wording.result_badge,
     "link": wording.render_link,
+    "no_reason": NO_REASON,
     "rejections": wording.REJECTIONS,
     "explain": explain_transport_error,
     "gist": event_summary,

@@ -232,6 +232,11 @@ def render_untrusted(text: object) -> Markup:
     return Markup(_HIDDEN.sub(_mark_hidden_char, str(escape(escape_invisible(str(text), keep="\n\t")))))  # noqa: S704 (escaped before)
 
 
+def format_json(value: object) -> str:
+    """Return a text as it is, and any other value as indented JSON."""
+    return value if isinstance(value, str) else json.dumps(value, indent=2, ensure_ascii=False)
+
+
 def _mark_hidden_char(found: re.Match[str]) -> str:
     char = chr(min(int(found[1], 16), 0x10FFFF))
     name = unicodedata.name(char, "no name")

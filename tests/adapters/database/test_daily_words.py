@@ -12,7 +12,9 @@ from adapters._database.preview.forecast import forecast
 from server.agent_api.errors import standard_refusal
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import SHOP, dump, numbers
+from tests.server.console.visitor import text
 from tests.server.wrapping.conftest import WrapDesk
+from tests.server.wrapping.console import operating
 from tests.support.connectors import call, connected
 
 NOTE = change("UPDATE customer SET note = 'new' WHERE id = 1")
@@ -215,3 +217,12 @@ async def test_a_long_preview_reads_as_one_and_a_plain_retry_needs_no_correction
         retry = await agent.propose("shop_sql", once)
     assert retry["deduplicated"]
     assert retry["next_action"] == "stop"
+
+
+async def test_the_page_of_a_failed_change_says_what_the_agent_is_to_do(shop, lite):
+    async with connected(shop) as agent, operating(shop) as operator:
+        waiting = await agent.propose("shop_sql", NOTE)
+        lite.sql("UPDATE customer SET note = 'edited meanwhile' WHERE id = 1")
+        failed = await agent.approve(waiting)
+        assert "propose it again" in failed["fix"]
+        assert failed["fix"] in text(await operator.command(failed))

@@ -184,6 +184,13 @@ async def test_a_misleading_call_is_flagged_and_cannot_be_selected(desk, agent, 
     assert f"approve-{call['command_id']}" not in (await operator.get("/")).text
 
 
+async def test_a_structured_result_is_shown_as_json(upstream, agent, operator):
+    upstream.answer_with(structuredContent={"saved": True, "by": "<b>Zoë</b>"})
+    page = await operator.command(await agent.run("files_write_file", {"path": "a.md", "content": "x"}))
+    assert '"saved": true' in text(page)
+    assert '"by": "<b>Zoë</b>"' in text(page)
+
+
 async def test_a_review_shows_the_call_and_says_that_nothing_checks_the_ruling(agent, operator):
     lost = await agent.run("files_move_file", {"source": "a.md", "destination": "b.md", "exit": True})
     (review,) = (await operator.at.status.view(lost["command_id"])).reviews
