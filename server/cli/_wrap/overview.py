@@ -50,7 +50,7 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
         cells.append((row.name, *(modes[mode] for mode in MODES), _abilities(preview)))
         notes[row.name] = [
             *_tool_notes(row.draft, names_all=len(rows) == 1),
-            *preview.ability_lines(),
+            *(preview.ability_lines() or _undo_exceptions(preview)),
             *_short_notes(preview.notes),
         ]
         row.draft.shown.update(preview.notes, preview.ability_lines())
@@ -91,6 +91,16 @@ def grouped_notes(notes: Mapping[str, Iterable[str]]) -> Iterator[str]:
 
 def _abilities(preview: Preview) -> str:
     return ability_counts([abilities(table) for table in tomllib.loads(preview.text)["tools"].values()])
+
+
+def _undo_exceptions(preview: Preview) -> list[str]:
+    """Name the writes that have no undo although others have one. The table only counts those."""
+    tables = tomllib.loads(preview.text)["tools"]
+    writes = [name for name, table in tables.items() if table["mode"] == "ask"]
+    without_undo = [name for name in writes if UNDO not in abilities(tables[name])]
+    if not without_undo or without_undo == writes:
+        return []
+    return [f"without undo: {name_list(without_undo, _NAMES_MAX)}"]
 
 
 def ability_counts(tools: Sequence[Sequence[str]]) -> str:

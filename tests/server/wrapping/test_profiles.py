@@ -46,6 +46,12 @@ def tables(desk, name="files"):
     return tomllib.loads((desk.home / f"intents/{name}.toml").read_text())["tools"]
 
 
+def test_the_table_of_a_profile_names_the_write_that_has_no_undo(desk, notes, monkeypatch):
+    answer_prompts(monkeypatch, "y")
+    done = desk.wrap("files", command=[FILES(), notes])
+    assert "without undo: create_directory" in done.stderr
+
+
 async def test_a_write_is_verified_by_one_read_has_a_diff_and_does_not_replace_a_later_edit(desk, notes, relay):
     file = notes / "budget.md"
     (relay / "stall").write_text("null")
