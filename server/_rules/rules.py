@@ -97,10 +97,12 @@ class RuleView:
         units = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
         per = next(f"per {terms.period_s // size}{unit}" for unit, size in units if terms.period_s % size == 0)
         total = f" of {terms.total}" if terms.total else ""
+        places = "" if list(terms.places) == ["default"] else f" on {', '.join(terms.places)}"
+        reason = None if self.state in (RuleState.REVOKED, RuleState.EXPIRED) else REASONS.get(self.state)
         rows = [
             ("rule", f"{terms.name} ({act.act_id})"),
-            ("state", f"{self.state}: {REASONS[self.state]}" if self.state in REASONS else self.state),
-            ("approves", f"{act.subject} on {', '.join(terms.places)} by {', '.join(terms.agents) or 'any agent'}"),
+            ("state", f"{self.state}: {reason}" if reason else self.state),
+            ("approves", f"{act.subject}{places} by {', '.join(terms.agents) or 'any agent'}"),
             ("tools", ", ".join(terms.tools)),
             *(("only if", condition) for condition in self.conditions()),
             *(

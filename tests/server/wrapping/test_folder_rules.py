@@ -47,6 +47,7 @@ async def test_a_folder_rule_limits_the_other_end_and_shows_what_may_differ(desk
     async with open_installation(load_config(desk.home)) as at:
         (rule,) = await list_rules(at)
     assert ("may differ", "files, to of files.stage") in rule.rows()
+    assert ("approves", "files by any agent") in rule.rows()
 
 
 async def test_tools_share_one_budget_and_an_edited_one_drops_out(desk, upstream):
