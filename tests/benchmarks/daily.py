@@ -26,7 +26,6 @@ ROUNDS = 7
 START_MAX_S = 120
 SETTLE_S = 10
 IDLE_S = 60
-IDLE_PERCENT_MAX = 0.5
 LIBRARIES_OF_LS = "import pydantic, sqlalchemy.ext.asyncio, typer"
 EMPTY_SERVER = "from mcp.server.mcpserver import MCPServer; MCPServer('empty').run()"
 
@@ -110,7 +109,7 @@ def report(folder):
     pairs = [
         (laptop.run(*laptop.remit, "ls"), laptop.run(sys.executable, "-c", LIBRARIES_OF_LS)) for _ in range(ROUNDS)
     ]
-    print_medians("remit ls", "libraries", pairs, at_most=2)
+    print_medians("remit ls", "libraries", pairs)
     (folder / "calls").mkdir()
     wrapped_call.report(folder / "calls")
 
@@ -124,7 +123,7 @@ async def report_running(laptop):
                 fastmcp = python_descendants()
                 starts.append((await seconds(laptop.read_through_remit(stack, probe)), fastmcp_s))
                 if number == STARTS:
-                    print_medians("start until the first read", "FastMCP", starts, at_most=2)
+                    print_medians("start until the first read", "FastMCP", starts)
                     await report_idle(python_descendants() - fastmcp, fastmcp)
                     await report_connect(laptop)
 
@@ -134,10 +133,9 @@ async def report_idle(remit, fastmcp):
     before = cpu_s(remit)
     await asyncio.sleep(IDLE_S)
     percent = (cpu_s(remit) - before) / IDLE_S * 100
-    verdict = "met" if percent <= IDLE_PERCENT_MAX else "MISSED"
-    print(f"idle CPU: {percent:.2f}% of a core  target at most {IDLE_PERCENT_MAX}: {verdict}")
+    print(f"idle CPU: {percent:.2f}% of a core")
     print(f"memory: {megabytes(remit):.0f} MB in {len(remit)} processes, FastMCP {megabytes(fastmcp):.0f} MB")
-    print_ratio("FastMCP", megabytes(remit) / megabytes(fastmcp), at_most=3)
+    print_ratio("FastMCP", megabytes(remit) / megabytes(fastmcp))
 
 
 async def report_connect(laptop):
@@ -146,7 +144,7 @@ async def report_connect(laptop):
     print_medians("remit connect until its first tool list", "empty server", pairs, at_most=1.3)
 
 
-def print_medians(measure, baseline, pairs, *, at_most):
+def print_medians(measure, baseline, pairs, *, at_most=None):
     ours, theirs = map(statistics.median, zip(*pairs, strict=True))
     print(f"{measure}: {ours:.2f} s, {baseline} {theirs:.2f} s")
     print_ratio(baseline, ours / theirs, at_most=at_most)

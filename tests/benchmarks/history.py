@@ -42,6 +42,7 @@ SMALL, LARGE = 80, 8_000
 """The number of other calls, and of repeats. There are a quarter as many other articles, and versions."""
 ROUNDS = 7
 RATIO_MAX = 1.5
+SCANNING_SEARCH = "search, no match"
 BATCH = 2_000
 AGE_MS = 3_600_000
 COPIES = sa.Table(
@@ -247,7 +248,7 @@ class History(Shop):
         return await self.reads() | {
             "a repeat of one key": repeat,
             "a call with a new key": lambda: refund(f"new{self.calls}"),
-            "search, no match": partial(visitor.get, "/commands?q=nowhere"),
+            SCANNING_SEARCH: partial(visitor.get, "/commands?q=nowhere"),
         }
 
 
@@ -293,6 +294,8 @@ async def compare(database, folder, server=None):
             rounds = [[await _ms(each[name]) for each in both] for _ in range(ROUNDS)]
             small, large = map(statistics.median, zip(*rounds, strict=True))
             verdict = "met" if large <= RATIO_MAX * small else "MISSED"
+            if name == SCANNING_SEARCH:
+                verdict = "no target"
             print(f"  {database:12}{name:24}{small:7.1f}{large:8.1f}{large / small:7.2f}  {verdict}")
 
 

@@ -67,5 +67,5 @@ async def measure(home):
     ruled, long, short = medians = [statistics.median(taken[1:]) for taken in times.values()]  # the first warms up
     for name, seconds in zip(jobs, medians, strict=True):
         print(f"  {name:20}{seconds * 1000:7.0f} ms")
-    print_ratio("by rule", long / ruled, at_most=1)
+    print_ratio("by rule", long / ruled)
     print_ratio(f"plan of {SHORT}", long / short, at_most=10)

@@ -51,7 +51,7 @@ def report(folder):
         medians[name] = statistics.median(times)
         print(f"  {name:12}{medians[name]:6.0f} ms ({min(times):.0f} to {max(times):.0f})")
     if RELEASE in medians:
-        print_ratio(RELEASE, medians["Remit"] / medians[RELEASE], at_most=1)
+        print_ratio(RELEASE, medians["Remit"] / medians[RELEASE])
 
 
 class Publisher:

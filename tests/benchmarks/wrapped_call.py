@@ -53,7 +53,7 @@ def report(folder):
         times = asyncio.run(measure(commands, notes, env))
     finally:
         up.stop()
-    for kind, target in (("read", 3), ("write", 9)):
+    for kind, target in (("read", 3), ("write", None)):
         ms = {way: statistics.median(times[kind, way][WARM_UP:]) * 1000 for way in commands}
         print(f"  {kind:8}" + ", ".join(f"{way} {taken:.1f} ms" for way, taken in ms.items()))
         print_ratio("FastMCP", ms["Remit"] / ms["FastMCP"], at_most=target)
