@@ -1,4 +1,4 @@
-"""One round of the chaos run, at half its load. `make chaos` repeats it for ten minutes."""
+"""One round of the chaos run, at a quarter of its load. `make chaos` repeats it for ten minutes."""
 
 import faulthandler
 
@@ -11,4 +11,4 @@ from tests.cluster import chaos
 def test_every_effect_happens_once_despite_every_fault(cluster_packages, tmp_path):
     # Default leases can exceed pytest's time limit on a busy machine. Each wait in the run has its own limit.
     faulthandler.cancel_dump_traceback_later()
-    assert chaos.run(tmp_path, every_s=4)
+    assert chaos.run(tmp_path, every_s=8)

@@ -72,7 +72,10 @@ def tags_of(wordpress, name):
     return {html.unescape(tag["name"]) for tag in wordpress.rest("GET", f"/wp/v2/tags?post={post.post_id}").body}
 
 
-async def test_every_hosting_variant_publishes_and_compensates_without_configuration(wordpress, smtp, tmp_path):
+@pytest.mark.parametrize("variant", VARIANTS)
+async def test_every_hosting_variant_publishes_and_compensates_without_configuration(
+    wordpress, smtp, tmp_path, variant
+):
     home = real_home(tmp_path, wordpress, smtp)
     config = home.path / "remit.toml"
     config.write_text(re.sub(r"public_url = .*\{slug}.*", "", config.read_text()))
@@ -80,21 +83,20 @@ async def test_every_hosting_variant_publishes_and_compensates_without_configura
     content = f"Water the beds.\n\n![Beds]({home.stored('beds.png', png(1))})"
     async with agent(home, "--no-worker") as writer:
         with working(home):
-            for variant, php in VARIANTS.items():
-                name, rejected, images = fresh_name(), fresh_name(), len(wordpress.images())
-                with hosted_with(wordpress, php):
-                    async with adapter(wordpress) as site:
-                        assert [symptom.code for symptom in await site.probe()] == ["site_ready"], variant
-                    url = await published(home, writer, name, content=content, tags=[name])
-                    command_id = await proposed(writer, rejected, content=content, tags=[rejected])
-                    assert home.remit("reject", command_id, "--reason", "no").code == 0
-                    assert (await writer.settled(command_id))["state"] == "COMPENSATED", variant
-                served = page(url)[1]
-                assert "Water the beds." in served
-                assert download(re.search(r'<img[^>]* src="([^"]+)"', served)[1]) == png(1)
-                assert (tags_of(wordpress, name), statuses_of(wordpress, rejected)) == ({name}, ["trash"])
-                assert len(wordpress.images()) == images + 1
-                assert wordpress.rest("GET", f"/wp/v2/tags?search={rejected}").body == []
+            name, rejected, images = fresh_name(), fresh_name(), len(wordpress.images())
+            with hosted_with(wordpress, VARIANTS[variant]):
+                async with adapter(wordpress) as site:
+                    assert [symptom.code for symptom in await site.probe()] == ["site_ready"]
+                url = await published(home, writer, name, content=content, tags=[name])
+                command_id = await proposed(writer, rejected, content=content, tags=[rejected])
+                assert home.remit("reject", command_id, "--reason", "no").code == 0
+                assert (await writer.settled(command_id))["state"] == "COMPENSATED"
+            served = page(url)[1]
+            assert "Water the beds." in served
+            assert download(re.search(r'<img[^>]* src="([^"]+)"', served)[1]) == png(1)
+            assert (tags_of(wordpress, name), statuses_of(wordpress, rejected)) == ({name}, ["trash"])
+            assert len(wordpress.images()) == images + 1
+            assert wordpress.rest("GET", f"/wp/v2/tags?search={rejected}").body == []
 
 
 @pytest.mark.parametrize("strategy", ["slug", "plugin"])

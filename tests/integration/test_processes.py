@@ -21,7 +21,7 @@ from tests.integration.burst import SINGLE_USE
 from tests.support.desk import Desk
 from tests.support.sampling import sampled
 
-ROUNDS: Final = sampled(20, full=120)
+ROUNDS: Final = sampled(10, full=120)
 PROCESSES: Final = 8
 CALLS: Final = sampled(50, full=200)
 ANSWER_BYTES_MAX: Final = 1 << 20

@@ -7,6 +7,7 @@ from tests.support import suites
 from tests.support.case_sample import CYCLE_TURNS, current_turn, git, kept_cases, omitted_tests, turn_of_date
 
 TURNS = range(2_000, 2_000 + CYCLE_TURNS)
+UNLISTED = "tests/e2e/test_unlisted.py"
 
 
 def exists(entry):
@@ -21,7 +22,7 @@ def test_every_entry_matches_a_test():
 
 
 def test_each_turn_runs_a_part_of_every_function_and_a_cycle_runs_all_cases():
-    for entry in (*suites.HALF_OF_THE_CASES, *suites.THIRD_OF_THE_CASES):
+    for entry in (UNLISTED, "tests/adapters/database/test_unlisted.py", *suites.SIXTH_OF_THE_CASES):
         for products in (["pg"], ["pg", "mysql", "mariadb"]):
             for count in range(2, 8):
                 tests = [f"{entry}[{product}-{number}]" for number in range(count) for product in products]
@@ -32,7 +33,7 @@ def test_each_turn_runs_a_part_of_every_function_and_a_cycle_runs_all_cases():
 
 
 def test_a_case_without_a_name_takes_its_turn():
-    function = f"{suites.HALF_OF_THE_CASES[0]}::test_it"
+    function = f"{UNLISTED}::test_it"
     tests = [function, f"{function}[postgresql]"]
     assert sorted(list(omitted_tests(tests, turn)) for turn in TURNS[:2]) == [[test] for test in tests]
 
@@ -47,10 +48,10 @@ def test_released_homes_and_kills_run_in_every_turn(pattern):
 def test_the_sample_runs_each_case_on_mysql_or_mariadb():
     others = {"pg-a", "lite-a", "mysql-alone", "mysql://db", "mariadb://db"}
     cases = {"mysql-a", "mysql-b", "mariadb-a", "mariadb-b", *others}
-    kept = kept_cases("tests/adapters/database/test_unlisted.py::test_it", cases, TURNS[0])
+    kept = kept_cases("tests/compat/test_unlisted.py::test_it", cases, TURNS[0])
     assert others <= kept
     assert sorted(case[-1] for case in kept - others) == ["a", "b"]
-    assert kept_cases("tests/e2e/test_unlisted.py::test_it", cases, TURNS[0]) == cases
+    assert kept_cases("tests/security/test_unlisted.py::test_it", cases, TURNS[0]) == cases
 
 
 def commit(repository, *paths):

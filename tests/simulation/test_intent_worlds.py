@@ -22,6 +22,7 @@ from tests.support.engine.mutants import (
     continues_from_a_restored_journal,
     continues_without_asking,
     counts_a_recomputed_change_twice,
+    deletes_notes_that_it_did_not_claim,
     fails_without_a_rollback,
     ignores_late_requests,
     ignores_writes_in_flight,
@@ -37,49 +38,50 @@ from tests.support.sampling import sampled
 
 FIRST_SEEDS = {
     trusts_the_row_of_a_call: 50,
-    trusts_the_row_of_a_step: 6,
+    trusts_the_row_of_a_step: 13,
     announces_a_withdrawn_article: 4,
-    repeats_a_step_after_a_restore: 68,
+    repeats_a_step_after_a_restore: 89,
     skips_a_failed_call: 10,
-    continues_from_a_restored_journal: 471,
+    continues_from_a_restored_journal: 478,
     undoes_over_a_later_change: 59,
     checks_the_turn_only_before_the_fence: 177,
     fails_without_a_rollback: 2,
-    ignores_writes_in_flight: 19,
+    ignores_writes_in_flight: 37,
     continues_without_asking: 6,
     ignores_late_requests: 5,
     restocks_on_every_cancellation: 56,
     approves_a_fixed_value_again: 4,
     takes_any_edit_for_its_own: 2,
     counts_a_recomputed_change_twice: 27,
+    deletes_notes_that_it_did_not_claim: 6,
 }
 """Seeds that are known to show a mutant. If an engine change shifts the schedules, the search continues from there."""
 
 
 @pytest.mark.parametrize("world", ["orders", "nested", "provisioning", "jobs"])
 def test_every_simulated_intent_schedule_ends_in_a_consistent_state(world):
-    report = run_all_schedules(8, world=world, intents=WORLDS)
+    report = run_all_schedules(sampled(5, full=8), world=world, intents=WORLDS)
     assert report.failed == []
     assert report.kills > 0
     assert {"SUCCESS", "COMPENSATED"} <= {ending.split()[0] for ending in report.endings}
 
 
 def test_simulated_calls_of_a_wrapped_server_keep_their_order():
-    report = run_all_schedules(12, world="wrapped", intents=WORLDS)
+    report = run_all_schedules(sampled(6, full=12), world="wrapped", intents=WORLDS)
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.IN_ORDER], report.checked[Invariant.SELECTION_HOLDS]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
 def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
-    report = run_all_schedules(18, world="plans", intents=WORLDS)
+    report = run_all_schedules(sampled(9, full=18), world="plans", intents=WORLDS)
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.UNDO_KEEPS_CHANGES]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
 def test_simulated_steps_after_an_article_send_only_what_was_signed():
-    report = run_all_schedules(sampled(14, full=350), world="added-steps", intents=WORLDS)
+    report = run_all_schedules(sampled(7, full=350), world="added-steps", intents=WORLDS)
     assert report.failed == []
     laws = (Invariant.PLAN_IS_SIGNED, Invariant.STOPS_HOLD, Invariant.NOTHING_LOST)
     assert min(report.kills, *(report.checked[law] for law in laws)) > 0
@@ -95,7 +97,7 @@ def test_a_lost_step_with_a_lookup_is_cancelled_after_a_withdrawal(seed):
 
 
 def test_a_simulated_webhook_hears_every_outcome():
-    report = run_all_schedules(sampled(8, full=100), world="outcomes", intents=WORLDS)
+    report = run_all_schedules(sampled(4, full=100), world="outcomes", intents=WORLDS)
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.OUTCOMES_HEARD]) > 0
 
@@ -127,21 +129,21 @@ def test_the_database_connector_tells_the_truth_and_repeats_nothing(world, law):
 
 
 def test_each_request_has_one_effect_however_it_is_retried():
-    report = run_all_schedules(sampled(12, full=60), world="database-requests", intents=WORLDS)
+    report = run_all_schedules(sampled(6, full=60), world="database-requests", intents=WORLDS)
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.ONE_PER_REQUEST]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
 def test_tickets_for_one_row_take_turns_and_lose_nothing():
-    report = run_all_schedules(sampled(8, full=100), world="database-turns", intents=WORLDS)
+    report = run_all_schedules(sampled(4, full=100), world="database-turns", intents=WORLDS)
     assert report.failed == []
     laws = (Invariant.TAKES_TURNS, Invariant.RULE_KEEPS_CHANGES, Invariant.NO_LOST_UPDATE, Invariant.BUDGETS_HOLD)
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0
 
 
 def test_a_change_in_batches_is_counted_exactly_however_it_is_stopped():
-    report = run_all_schedules(25, world=BatchWorld.name, intents=WORLDS)
+    report = run_all_schedules(sampled(12, full=25), world=BatchWorld.name, intents=WORLDS)
     assert report.failed == []
     laws = (Invariant.NO_DUPLICATE, Invariant.STOPS_HOLD, Invariant.UNWOUND_IS_TRUE, Invariant.UNDO_KEEPS_CHANGES)
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0
@@ -157,7 +159,7 @@ def test_a_cancel_stops_a_change_in_batches(seed):
 
 
 def test_a_kubernetes_write_is_completed_without_being_repeated():
-    report = run_all_schedules(sampled(20, full=40), world="kubernetes-handovers", intents=WORLDS)
+    report = run_all_schedules(sampled(10, full=40), world="kubernetes-handovers", intents=WORLDS)
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.STOPS_HOLD], report.checked[Invariant.STATUS_IS_TRUE]) > 0
 

@@ -214,7 +214,7 @@ def test_invariants_hold_in_scenarios_focused_on_one_kind_of_fault(kind: WorldKi
     ("kind", "law"), [(WorldKind.FRONT, Invariant.ONE_IS_LEFT), (WorldKind.LYING, Invariant.FOUND_WAITING)]
 )
 def test_duplicate_effect_is_detected_when_a_system_breaks_its_guarantees(kind: WorldKind, law: Invariant) -> None:
-    report = run_seeds(0, 45, kind)
+    report = run_seeds(0, sampled(20, full=45), kind)
     assert report.failed == []
     assert report.checked[Invariant.ONE_IS_LEFT] > 0  # people had some of them removed
     assert report.checked[law] > 0

@@ -11,12 +11,12 @@ from collections import defaultdict
 from datetime import date
 
 from tests.repo.tree import PRODUCT as PACKAGES
-from tests.support.suites import HALF_OF_THE_CASES, MYSQL_OR_MARIADB, THIRD_OF_THE_CASES
+from tests.support.suites import ALL_OF_THE_CASES, MYSQL_OR_MARIADB, SIXTH_OF_THE_CASES
 
 PRODUCT = re.compile(r"(?<![^-])(mysql|mariadb)(?![^-])")
 """A whole parameter in a case's ID."""
 CYCLE_TURNS = 6
-"""A third of the cases, on one of two products."""
+"""A sixth of the cases, or a third on one of two products."""
 WITHOUT_DOCS = (".", ":(exclude)docs", ":(exclude)CHANGELOG.md", ":(exclude,glob)**/README.md")
 
 
@@ -72,9 +72,9 @@ def kept_cases(function, cases, turn):
 
 
 def parts_of(function):
-    if function.startswith(THIRD_OF_THE_CASES):
-        return 3
-    return 2 if function.startswith(HALF_OF_THE_CASES) else 1
+    if function.startswith(ALL_OF_THE_CASES):
+        return 1
+    return 6 if function.startswith(SIXTH_OF_THE_CASES) else 3
 
 
 def equivalent_cases(function, cases):

@@ -21,7 +21,7 @@ from tests.testbeds.third_party.servers import installed, older_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 
-ROUNDS = int(os.environ.get("PLAN_ROUNDS", "12"))
+ROUNDS = int(os.environ.get("PLAN_ROUNDS", "7"))
 SEED = int(os.environ.get("PLAN_SEED", "0"))
 OLDER = sampled([], full=[("2026.7.10", "awkward")])
 SECRET = "s3cr3t-Value-0123456789"

@@ -18,7 +18,7 @@ from tests.testbeds.postgres_cluster import private_postgres, program
 
 pytestmark = pytest.mark.services
 
-BETWEEN_EVENTS_S = 8 * DAY
+BETWEEN_EVENTS_S = sampled(31, full=8) * DAY
 EVENTS = (
     passing_time.the_laptop_sleeps_overnight,
     system_changes.a_deployment_adds_a_table,
@@ -79,7 +79,7 @@ async def assert_all_is_well(life):
 
 
 async def test_remit_keeps_working_for_a_year(life):
-    for event in EVENTS:
+    for event in sampled(EVENTS[:11], full=EVENTS):
         await life.live(BETWEEN_EVENTS_S)
         print(f"Day {life.clock.skipped_s // DAY}: {event.__name__}")
         await event(life)

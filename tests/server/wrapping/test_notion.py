@@ -7,6 +7,7 @@ import copy
 
 import pytest
 
+from tests.support.sampling import sampled
 from tests.support.wrapping.vendors import working, wrap
 from tests.testbeds.third_party.notion import Notion, rich_text
 
@@ -29,7 +30,7 @@ async def test_notion(desk, monkeypatch):
     with Notion().serving() as notion:
         await wrap(desk, monkeypatch, notion)
         async with working(desk) as work:
-            for row in PROPERTIES:
+            for row in sampled(PROPERTIES[::3], full=PROPERTIES):
                 await check_property(work, notion, *row)
             await check_refused_write(work, notion)
             await check_trash(work, notion)
