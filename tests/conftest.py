@@ -59,9 +59,15 @@ def pytest_ignore_collect(collection_path, config):
     return None
 
 
-def pytest_collection_finish():
-    """Keep the collected tests out of garbage collections, which would otherwise pause running tests to scan them."""
-    gc.freeze()
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Keep the collected tests out of garbage collections, which would scan them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_addoption(parser):
@@ -69,7 +75,7 @@ def pytest_addoption(parser):
         "--journal", choices=["postgresql", "pgbouncer"], help="run the selected tests with the journal in PostgreSQL"
     )
     parser.addoption(
-        "--sample", action="store_true", help="run only some cases of the matrices in tests/support/suites.py"
+        "--sample", action="store_true", help="run only some cases of each test, as tests/support/suites.py says"
     )
     parser.addoption("--sample-turn", type=int, metavar="N", help="choose this sample, instead of the commit's")
     parser.addoption(

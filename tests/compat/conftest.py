@@ -4,13 +4,20 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 from tests.support.availability import unavailable
+from tests.support.bytecode import borrow_bytecode
+from tests.testbeds.clients import cache
 
+KEPT = cache().with_name("releases")
+"""A commit never changes, so its source and bytecode serve every run on this machine."""
 PACKAGES = ("server", "capabilities", "execution", "adapters")
 RELEASES = {
     "becd991": PACKAGES,
@@ -26,8 +33,8 @@ RELEASES = {
 
 
 @pytest.fixture(scope="session", params=RELEASES)
-def release(request, tmp_path_factory):
-    return unpacked(request.param, tmp_path_factory)
+def release(request):
+    return unpacked(request.param)
 
 
 def run_with(source, script, *arguments, **options):
@@ -42,14 +49,20 @@ def printed_json(done):
     return json.loads(done.stdout)
 
 
-def unpacked(commit, tmp_path_factory):
-    """A folder with a release's packages, named after its commit. It is kept, with its compiled bytecode."""
-    folder = tmp_path_factory.getbasetemp() / "releases" / commit
+def unpacked(commit):
+    """Return a folder with a release's packages, named after its commit."""
+    folder = KEPT / commit
     if folder.exists():
         return folder
     archive = subprocess.run(["git", "archive", commit, *RELEASES[commit]], cwd=ROOT, capture_output=True)
     if archive.returncode:
         unavailable(f"commit {commit} is not in this clone; run `git fetch --unshallow`")
-    folder.mkdir(parents=True)
-    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
+    KEPT.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=KEPT) as scratch:
+        partial = Path(scratch, commit)
+        partial.mkdir()
+        subprocess.run(["tar", "-x"], input=archive.stdout, cwd=partial, check=True)
+        borrow_bytecode(partial)
+        with suppress(OSError):  # another process was faster
+            partial.rename(folder)
     return folder

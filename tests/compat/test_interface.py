@@ -1,14 +1,16 @@
 """Programs written for an earlier release keep working."""
 
+import hashlib
 import importlib
 import json
+import os
 import subprocess
 import sys
 
 import pytest
 
 from _remit._moved import MOVED
-from tests.compat.conftest import RELEASES, printed_json, run_with, unpacked
+from tests.compat.conftest import KEPT, RELEASES, printed_json, run_with, unpacked
 from tests.compat.surface import outline_of
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
@@ -21,9 +23,21 @@ SHARED_POSITIONS = {
 """Releases had different parameters in one position, and the type tells them apart. See `test_released_calls.py`."""
 
 
+def kept_outline(commit):
+    """Parsing all releases takes half a minute, and the result changes only with `surface.py`."""
+    release = unpacked(commit)
+    version = hashlib.sha256((ROOT / "tests/compat/surface.py").read_bytes()).hexdigest()[:12]
+    file = KEPT / f"{commit}-{version}.json"
+    if not file.exists():
+        partial = file.with_suffix(f".{os.getpid()}")
+        partial.write_text(json.dumps(outline_of(release)))
+        partial.replace(file)
+    return json.loads(file.read_text())
+
+
 @pytest.fixture(scope="session")
-def outlines(tmp_path_factory):
-    return {commit: outline_of(unpacked(commit, tmp_path_factory)) for commit in RELEASES}
+def outlines():
+    return {commit: kept_outline(commit) for commit in RELEASES}
 
 
 @pytest.fixture(scope="session")

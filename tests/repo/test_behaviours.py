@@ -26,7 +26,8 @@ def marked(walked: Iterable[ast.AST]) -> Iterator[str]:
 
 @cache
 def shown() -> set[str]:
-    return {name for path in modules("tests") for name in marked(nodes(path))}
+    paths = [path for path in modules("tests") if "behaviour" in text(path)]
+    return {name for path in paths for name in marked(nodes(path))}
 
 
 def test_every_required_behaviour_is_covered_by_a_test() -> None:

@@ -6,6 +6,8 @@ file and check the same JSON Schemas again, which takes longer than many tests d
 
 import copy
 import functools
+import pickle
+import tomllib
 
 from jsonschema import Draft7Validator, Draft202012Validator
 from pydantic import BaseModel
@@ -95,6 +97,13 @@ def remember_json_schemas():
     BaseModel.model_json_schema = classmethod(copy_of_schema)
 
 
+def remember_parsed_toml():
+    """`remit wrap` parses a server's file a dozen times, and each command the settings. Callers change the result."""
+    parse = tomllib.loads
+    pickled = functools.lru_cache(FILES_MAX)(lambda text, **options: pickle.dumps(parse(text, **options)))
+    tomllib.loads = lambda text, /, **options: pickle.loads(pickled(text, **options))
+
+
 def walk_packages_once():
     """`remit doctor` reads the permissions of every file of Remit's own source, which no test changes."""
     walk = packages._paths_writable_by_others
@@ -108,5 +117,6 @@ def install():
     share_compiled_sql()
     repeat_table_definitions()
     remember_json_schemas()
+    remember_parsed_toml()
     walk_packages_once()
     wrapped_file.parse_wrapped_file = functools.lru_cache(FILES_MAX)(wrapped_file.parse_wrapped_file)

@@ -202,8 +202,17 @@ def preload(source, *modules):
     if source == str(ROOT):
         _fill_caches()
         importlib.import_module("tests.support.ports").use_for_new_homes()
+    else:
+        _compile_released_sql()
     gc.freeze()
     gc.enable()
+
+
+def _compile_released_sql():
+    """Each command of an earlier release would spend a quarter of its time on this. The first four cannot share it."""
+    for name in ("execution.store.statements", "execution.store._sql.statements"):
+        if compile_for_sqlite := getattr(sys.modules.get(name), "compile_for_sqlite", None):
+            compile_for_sqlite()
 
 
 def _fill_caches():

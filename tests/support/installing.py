@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.repo.tree import ROOT
+from tests.support.bytecode import borrow_bytecode
 from tests.support.desk import Desk
 
 WAIT_S = 180
@@ -32,6 +33,7 @@ def installed_wheel(folder):
         [*pip, "--no-compile", *folder.glob("*.whl")], env={"HOME": str(folder)}, check=True, capture_output=True
     )
     packages = Path(sysconfig.get_path("purelib", "venv", vars={"base": folder}))
+    borrow_bytecode(packages)
     (packages / "dependencies.pth").write_text(str(Path(pytest.__file__).parents[1]))
     return folder / "bin/remit"
 
