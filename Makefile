@@ -29,6 +29,7 @@ DISTANCE_TESTS := \
   $(patsubst %,tests/adapters/kubernetes/test_%.py,end_to_end engine plans)
 ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
   tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
+MYPY_CACHE ?= .mypy_cache
 BENCH ?=
 SEEDS ?= 100000
 # Many tests take far longer in full than the ten minutes after which pytest takes one to hang.
@@ -87,8 +88,8 @@ test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python unde
 check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
-	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
+	$(BIN)/mypy --cache-dir $(MYPY_CACHE)
+	$(BIN)/mypy --platform darwin --cache-dir $(MYPY_CACHE)/darwin
 	$(BIN)/lint-imports
 
 docs: $(VENV)/.dev ## regenerate the reference pages and build the manual in build/docs

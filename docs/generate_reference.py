@@ -311,4 +311,7 @@ def error_codes() -> Iterator[str]:
 if __name__ == "__main__":
     pages = {"configuration": configuration(), "cli": cli(), "errors": error_codes(), "intent-keys": intent_keys()}
     for page, blocks in pages.items():
-        Path(sys.argv[1], f"{page}.md").write_text("\n\n".join((NOTICE, *blocks)) + "\n", encoding="utf-8")
+        file = Path(sys.argv[1], f"{page}.md")
+        content = "\n\n".join((NOTICE, *blocks)) + "\n"
+        if not file.exists() or file.read_text(encoding="utf-8") != content:  # tests may be reading it
+            file.write_text(content, encoding="utf-8")
