@@ -43,6 +43,10 @@ class PairTable(DeclarationTable):
     """The update changes a part of the object, or acts on it. Its arguments are not matched with fields, and the whole
     object is shown and guarded.
     """
+    raw: bool = False
+    """Show and guard the read's response as it is, without looking for an object or its fields in it. `remit wrap`
+    sets this for a read that you choose.
+    """
     find: Values = Field(default_factory=dict)
     """If the read returns a list, the fields that identify the object in it, as templates on `args`."""
     absent: str | None = None
@@ -112,6 +116,11 @@ def _parse_pair(key: str, table: Any, declaration: Declaration) -> PairTable:
         pair = PairTable.model_validate(table)
     except ValidationError as failure:
         raise _mistake(key, failure.errors()[0]) from None
+    if pair.raw:
+        require(pair.is_guarded, f"{key}.raw", f'does not apply to "{pair.action}"', 'Set action = "update".')
+        for name in ("item", "find", "fields"):
+            require(not getattr(pair, name), f"{key}.{name}", "cannot be combined with raw", "Remove one of them.")
+        pair = pair.model_copy(update={"part": True})
     arguments = {"args": dict.fromkeys(declaration.arguments)}
     validator = DeclarationValidator(declaration)
     validator.check_templates(f"{key}.arguments", pair.arguments, arguments)
