@@ -4,8 +4,9 @@ import contextlib
 import itertools
 from dataclasses import replace
 
+from tests.soak.other_systems.npm import npm_program
 from tests.soak.other_systems.trial import CheckedJob
-from tests.support.pypi import RELEASES, installed, run
+from tests.support.pypi import installed
 from tests.support.services import free_port
 from tests.support.wrapping.jobs.checks import System, is_gone
 from tests.testbeds.third_party.servers import _serving
@@ -66,14 +67,6 @@ class Calendar:
         ]
 
 
-def _server_program():
-    folder = RELEASES / "caldav-mcp-0.10.0"
-    program = folder / "node_modules/.bin/caldav-mcp"
-    if not program.exists():
-        run("npm", "install", "--ignore-scripts", "--no-audit", "--prefix", folder, "caldav-mcp@0.10.0")
-    return program
-
-
 @contextlib.contextmanager
 def calendar(folder, monkeypatch):
     port = free_port()
@@ -83,7 +76,8 @@ def calendar(folder, monkeypatch):
         client.auth = ("ann", "unchecked")
         client.request("MKCALENDAR", CALENDAR)
         monkeypatch.setenv("CALDAV_PASSWORD", "unchecked")
-        command = ["env", f"CALDAV_BASE_URL=http://127.0.0.1:{port}", "CALDAV_USERNAME=ann", str(_server_program())]
+        program = npm_program("caldav-mcp", "0.10.0")
+        command = ["env", f"CALDAV_BASE_URL=http://127.0.0.1:{port}", "CALDAV_USERNAME=ann", program]
         yield System(options=("--env", "CALDAV_PASSWORD"), command=command, jobs=Calendar(client).jobs())
 
 

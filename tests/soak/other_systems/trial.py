@@ -27,12 +27,14 @@ class CheckedJob(Job):
     option: an argument that makes the job change another object than its read shows.
     meanwhile: what the system does by itself while the proposal waits. The job must run, if need be after a waiver.
     unsettle: makes the object one that the system changes by itself.
+    is_creation: the job replaces nothing, so only its page and its status are checked.
     """
 
     kept: str = ""
     option: str = ""
     meanwhile: Callable = lambda target: None
     unsettle: Callable = lambda target: None
+    is_creation: bool = False
 
 
 @dataclass(kw_only=True)
