@@ -22,6 +22,7 @@ from execution.text._line_diff import cut_diff, fit_diff, mark_tabs_and_crlf, un
 
 DIFF_CHARS_MAX: Final = 65_536
 UNPREDICTED_HEADER: Final = "--- current, before the call"
+_OMITTED: Final = " further lines"
 _SEE_ARGUMENTS: Final = "… This is the present value. The arguments say what the call changes in it."
 
 
@@ -132,8 +133,36 @@ def describe_write(
 def describe_object(ctx: Context[Any, Any], value: object) -> PreviewData:
     """Return a diff without changes, which shows the object as it is. It is for a write that cannot be predicted."""
     _, _, *lines = f"{_diff(secrets_of(ctx.settings), value, None, '')}\n\n".split("\n")
-    unchanged = [f" {line[1:]}" if line.startswith("-") else line for line in lines[1:] if line]
+    unchanged = [_as_unchanged(line) for line in lines[1:] if line]
     return PreviewData(diff="\n".join([UNPREDICTED_HEADER, "+++ proposed", *unchanged, _SEE_ARGUMENTS]))
+
+
+def _as_unchanged(line: str) -> str:
+    if line.startswith("-"):
+        return f" {line[1:]}"
+    return line.replace(" removed and 0 added lines", _OMITTED)
+
+
+def describe_response(ctx: Context[Any, Any], value: object, *, is_deleting: bool) -> PreviewData:
+    """Like `describe_object`, with a copy to download if the call deletes something or the page cannot show it all."""
+    if value is None:
+        return PreviewData()
+    data = describe_object(ctx, value)
+    if is_deleting or _OMITTED in str(data.diff):
+        data = data.updated(PreviewData.of(_deleted_copy(ctx, value)))
+    if is_deleting and data.packed_deleted_copy is None:
+        return data.with_warning("Remit cannot keep a copy of what this call deletes.", WarningKind.LOSS)
+    if is_deleting and contains_secret(value, secrets_of(ctx.settings)):
+        return data.with_warning("The content has a secret, which Remit's copy of it lacks.", WarningKind.LOSS)
+    return data
+
+
+def observed_diff(ctx: Context[Any, Any], before: object, after: object) -> str:
+    """Return the masked diff of two readings without a header, or an empty string if they are equal."""
+    if before == after:
+        return ""
+    diff = _diff(secrets_of(ctx.settings), before, after, "")
+    return diff.split("\n", 2)[-1]
 
 
 def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: object, *, is_edit: bool = False) -> None:

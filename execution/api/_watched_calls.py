@@ -207,6 +207,7 @@ class WatchedBinding(BoundIntent):
             return Present(receipt=receipt)  # the new reading may include someone's later change
         whole = opened_receipt(receipt) if receipt.sealed else context.receipts.get(name.upper(), receipt)
         late = replace(whole, data=without_read_back(whole.data), output=receipt.output, after=found.receipt.after)
+        late = replace(late, observed=found.receipt.observed)
         return _seal_if_erasable(Present(receipt=late), context)
 
     def _was_read_too_early(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:

@@ -57,6 +57,7 @@ class AttachmentKind(StrEnum):
     DELIVERED = "delivered"
     BEFORE = "before"
     AFTER = "after"
+    OBSERVED = "observed"
     PROPOSED = "proposed"
     READINESS = "readiness"
 

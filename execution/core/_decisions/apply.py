@@ -232,6 +232,8 @@ def _attach_result(draft: UnitOfWork, command_id: str, receipt: Receipt) -> None
         draft.attach(command_id, AttachmentKind.OUTPUT, {"output": receipt.output})
     if receipt.after is not None:
         draft.attach(command_id, AttachmentKind.AFTER, {"readings": receipt.after})
+    if receipt.observed is not None:
+        draft.attach(command_id, AttachmentKind.OBSERVED, dict(receipt.observed))
 
 
 def record_message(draft: UnitOfWork, command_id: str, outcome: object, *, of_write: bool = False) -> None:

@@ -18,7 +18,7 @@ from execution.store._commands import artifacts, attachments, registry
 from execution.store._commands.registry import ROOTS, UNFINISHED, C
 
 EARLIER_MAX: Final = 200
-_KINDS: Final = (AttachmentKind.BEFORE.value, AttachmentKind.AFTER.value)
+_KINDS: Final = (AttachmentKind.BEFORE.value, AttachmentKind.AFTER.value, AttachmentKind.OBSERVED.value)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +42,14 @@ def load_saved_values(conn: Connection, root_id: str) -> SavedValues:
         return dict(json.loads(found.content)["readings"]) if found and found.content else None
 
     return SavedValues(before=readings(AttachmentKind.BEFORE), after=readings(AttachmentKind.AFTER))
+
+
+def load_observation(conn: Connection, root_id: str) -> Mapping[str, str] | None:
+    """Return the `observed` of a command's receipt, unless it has expired or was erased."""
+    newest = attachments.newest_digests(conn, root_id)
+    sha256 = next((digest for (_, kind), digest in newest.items() if kind == AttachmentKind.OBSERVED), None)
+    found = artifacts.get(conn, sha256) if sha256 else None
+    return dict(json.loads(found.content)) if found and found.content else None
 
 
 def saved_value_digests(conn: Connection, root_id: str) -> list[str]:

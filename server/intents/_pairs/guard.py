@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from execution.core._calls.readings import Reading
+from server.intents._pairs.call import PairedCall
 from server.intents._pairs.table import PairTable
 from server.intents._pairs.terms import Terms
-from server.intents.declared._fields.references import ID_KEYS, values_at
+from server.intents.declared._fields.references import ID_KEYS, plain_name, values_at
 from server.intents.declared._fields.steady import steady, without_relative_times
 from server.intents.declared._fields.times import parse_time
 from server.machine import SystemClock
@@ -26,6 +27,9 @@ _DIGEST_CHARS: Final = 16
 _LABEL_DEPTH_MAX: Final = 3
 _MEASURE_LINE: Final = re.compile(r"(?m)^[-* ]{0,4}(\w[\w ]{0,30})\*{0,2}:\*{0,2} +(-?\d[\d.:TZ+ -]{0,40})$")
 """A line of a report, such as `Urgency: 8.21`."""
+_TOKEN: Final = re.compile(r"\S{6,200}|\S{0,5}\d\S{0,20}(?: \S{1,20})?")
+"""What may differ in each response, such as a request ID or `3 ms`."""
+_TOKEN_LINE: Final = re.compile(rf"(?m)^([-* (\[]{{0,4}}\w[\w -]{{0,30}}\*{{0,2}}):\*{{0,2}} +({_TOKEN.pattern})$")
 
 
 def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
@@ -35,7 +39,9 @@ def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
         members = item if isinstance(item, dict) else {WHOLE: item}
         return {name: value for name, value in members.items() if name not in (*pair.ignore, *terms.unguarded)}
     if isinstance(item, str):
-        members = _split_measures(without_relative_times(item))
+        members = _split_measures(without_relative_times(item), _TOKEN_LINE if pair.raw else _MEASURE_LINE)
+        if pair.raw:
+            members = {label: value for label, value in members.items() if label == WHOLE or label not in pair.ignore}
     elif isinstance(item, dict):
         members = steady(item, pair.ignore, by_id=False)
     else:
@@ -43,7 +49,34 @@ def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
     return dict(_labelled(_without_unguarded(members, "", terms)))
 
 
-def _split_measures(text: str) -> dict[str, Any]:
+def counted_content(call: PairedCall, response: Any, path: str = "", depth: int = 0) -> dict[str, Any]:
+    """Return the numbers in a raw response that only look like bookkeeping, by their labels.
+
+    Those are the ones that the call sets, and the count of the object's own comments inside an envelope.
+    """
+    if not isinstance(response, dict) or depth > _LABEL_DEPTH_MAX:
+        return {}
+    sent_names = set(_member_names(call.given))
+    found = {}
+    for name, member in response.items():
+        label = _path_of(path, name)
+        if name in call.pair.ignore or label in call.terms.unguarded:
+            continue
+        is_counter = type(member) in (int, float) and not steady({name: member}, depth=depth)
+        if is_counter and (plain_name(name) in sent_names or steady({name: member})):
+            found[label] = member
+        found |= counted_content(call, member, label, depth + 1)
+    return found
+
+
+def _member_names(value: Any) -> Iterator[str]:
+    if isinstance(value, dict):
+        for name, member in value.items():
+            yield plain_name(name)
+            yield from _member_names(member)
+
+
+def _split_measures(text: str, line_pattern: re.Pattern[str]) -> dict[str, Any]:
     """Take the numbers and times out of a report, so that one which changes by itself can be told from the rest."""
     measures: dict[str, Any] = {}
 
@@ -53,7 +86,7 @@ def _split_measures(text: str) -> dict[str, Any]:
         measures[line[1]] = line[2].strip()
         return line[1]
 
-    rest = _MEASURE_LINE.sub(take, text)
+    rest = line_pattern.sub(take, text)
     return {**measures, WHOLE: rest}
 
 
@@ -96,16 +129,29 @@ def _path_of(parent: str, name: str) -> str:
     return f"{parent}.{name}" if parent else name
 
 
-def self_changing(first: Any, second: Any, path: str = "") -> Iterator[str]:
-    """Yield the paths of the numbers and times that differ between two readings that were made one after the other."""
+def self_changing(first: Any, second: Any, path: str = "", *, with_tokens: bool = False) -> Iterator[str]:
+    """Yield the paths of the numbers and times that differ between two readings that were made one after the other.
+
+    with_tokens: also those of values that look like request IDs, for a response whose envelope is not known.
+    """
+    may_vary = _is_token if with_tokens else _is_measure
     if isinstance(first, dict) and isinstance(second, dict):
         for name in first.keys() & second.keys():
-            yield from self_changing(first[name], second[name], _path_of(path, name))
+            yield from self_changing(first[name], second[name], _path_of(path, name), with_tokens=with_tokens)
     elif isinstance(first, list) and isinstance(second, list) and len(first) == len(second):
         for one, other in zip(first, second, strict=True):
-            yield from self_changing(one, other, f"{path}[]")
-    elif first != second and _is_measure(first) and _is_measure(second) and not path.endswith("[]"):
+            yield from self_changing(one, other, f"{path}[]", with_tokens=with_tokens)
+    elif first != second and may_vary(first) and may_vary(second) and not path.endswith("[]"):
         yield path
+
+
+def _is_token(value: Any) -> bool:
+    """A word that differs between two readings is someone's edit."""
+    if _is_measure(value):
+        return True
+    if not isinstance(value, str) or not _TOKEN.fullmatch(value):
+        return False
+    return re.search(r"\d|[a-f]{6}|[a-z][A-Z].*[a-z][A-Z]", value) is not None
 
 
 def _is_measure(value: Any) -> bool:

@@ -29,6 +29,7 @@ from execution.engine._group_approval import planned_results
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import name_of
+from server.intents._pairs.observation import with_observation
 from server.intents._pairs.preview import preview_call
 from server.intents._pairs.read_back import whole_receipt
 from server.intents._pairs.shifted_parts import require_same_part
@@ -85,7 +86,8 @@ async def still_shows_write(intent: Intent, ctx: AnyContext, after: Readings | N
     if call is None:
         return None
     is_guessed = not (call.pair.confirmed or watch.reads_own_url(call))
-    if is_guessed and not (call.terms.identity or call.pair.action == "delete"):
+    has_deleted = call.pair.action == "delete" or (call.pair.raw and call.deletes_something)
+    if is_guessed and not (call.terms.identity or has_deleted):
         return None
 
     state = await watch.read_state(ctx)
@@ -100,6 +102,8 @@ async def still_shows_write(intent: Intent, ctx: AnyContext, after: Readings | N
 
 def _replaces_deleted_object(state: ObjectState, ctx: AnyContext, after: Readings | None) -> bool:
     """A server may go on showing a deleted object, so it counts only if it was gone or has another name."""
+    if state.call.pair.raw and state.is_part:
+        return after is not None and after[CURRENT].is_absent
     if not state.is_deletion or state.shows_write:
         return False
     if after is not None and after[CURRENT].is_absent:
@@ -187,6 +191,7 @@ class _PairedBinding(WatchedBinding):
 
     def with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
         """Unlike an exact read, a pair's can look as before although something that it does not show has changed."""
+        receipt = with_observation(receipt, self.watch.read_back(ctx, before, after), ctx)
         found = self.watch.differences(ctx, before, after)
         now = self.watch.state(ctx, after)
         is_unsure = NOTICE in found or found.get(READ_BACK) == SHOWN_OTHERWISE or (now and now.unchecked)
@@ -215,8 +220,9 @@ class _PairedBinding(WatchedBinding):
         if not is_shown or self.watch.shows_write(ctx, before, before):
             return _NOT_SHOWN
         data = self.watch.differences(ctx, before, now)
+        receipt = with_observation(Receipt(resource_id=ctx.key, data=data), self.watch.read_back(ctx, before, now), ctx)
         return Present(
-            receipt=with_readings(Receipt(resource_id=ctx.key, data=data), now),
+            receipt=with_readings(receipt, now),
             seen=data.keys().isdisjoint((NOTICE, READ_BACK)),
         )
 

@@ -74,6 +74,8 @@ def is_own(call: PairedCall, item: Any, *, is_member: bool = False) -> bool | No
     comparable = [each for each in shown if each.isdecimal() == wanted.isdecimal()]
     if wanted in comparable:
         return True
+    if call.pair.part and not set(comparable).isdisjoint(map(plain_name, re.split(r"[./:#,]", str(address.value)))):
+        return None  # for the part `2.1`, a server may show the object 2, or the part under its own number
     # The only ID in a URL may be that of the object's owner, such as its zone.
     may_be_owner = address.is_guess and bool(call.method)
     if not comparable or may_be_owner:

@@ -42,7 +42,7 @@ def after_earlier_calls(state: ObjectState, place: str) -> EarlierCalls:
         if earlier.is_deletion:
             before = {}
             loose |= {*labels, IDS_LABEL, LOCATION_LABEL, NAME_LABEL}
-        elif earlier.is_part:
+        elif earlier.is_unpredicted:
             loose |= {*labels, NAME_LABEL}
         else:
             written = {label: each for label, each in earlier.after.items() if label in labels or state.is_deletion}

@@ -9,14 +9,14 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.api._change_results import stored_changes
-from execution.api._compare import describe_object, describe_write, own_result
+from execution.api._compare import describe_object, describe_response, describe_write, own_result
 from execution.api._watch import for_journal
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData, WarningKind
-from execution.core._calls.readings import CURRENT, Reading
+from execution.core._calls.readings import ABSENT, CURRENT, Reading
 from execution.core._calls.refusals import CUT_TEXT, has_cut_text
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared
@@ -71,9 +71,15 @@ async def _later_preview(watch: PairWatch, inverse: PairInverse, call: PairedCal
         if not is_plan_running:  # a plan ends at a result that differs, but would retry an error
             raise not_readable(error) from None
         return _unread(call, ctx, str(error))
-    if not call.terms.is_former:
+    if call.pair.raw and _was_absent_in_plan(ctx):  # the plan's page could not learn what changes by itself
+        state = state.under(first_terms(state, await _second_reading(watch, state, ctx), ctx))
+    elif not call.terms.is_former:
         state = state.under(renewed_terms(state, ctx))
     return _describe(state, page, inverse, ctx)
+
+
+def _was_absent_in_plan(ctx: DeclaredContext) -> bool:
+    return PLANNED in ctx.results and PreviewData.of(ctx.results[PLANNED].data).state_digest == ABSENT.digest
 
 
 async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext) -> PreviewData:
@@ -86,19 +92,24 @@ async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCal
         return _unread(call, ctx, FAILED)
     except TimeoutError:
         return _unread(call, ctx, "the read took too long")
+    second = await _second_reading(watch, state, ctx)
+    return _describe(state.under(first_terms(state, second, ctx)), page, inverse, ctx)
+
+
+async def _second_reading(watch: PairWatch, state: ObjectState, ctx: DeclaredContext) -> ObjectState | None:
+    """Without a second reading, nothing is known to change by itself, and so everything is guarded."""
     second = None
-    if state.needs_whole_guard or location_labels(state):
-        # Without a second reading, nothing is known to change by itself, and so everything is guarded.
+    if state.item is not None and (state.needs_whole_guard or location_labels(state)):
         with suppress(NotShown, Unprepared, TimeoutError):
             async with asyncio.timeout(PAGE_READ_S):
-                second, _ = await watch.fetch(call, ctx)
-    return _describe(state.under(first_terms(state, second, ctx)), page, inverse, ctx)
+                second, _ = await watch.fetch(state.call, ctx)
+    return second
 
 
 def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
     call = state.call
     pair = call.pair
-    may_be_new = pair.is_guarded and (pair.absent or call.method == "PUT")
+    may_be_new = pair.is_guarded and (pair.absent or pair.raw or call.method == "PUT")
     if state.item is None and not may_be_new:
         return _unread(call, ctx, "the read did not find it")
     if pair.action == "count":
@@ -208,6 +219,8 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
 
 
 def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> PreviewData:
+    if state.call.pair.raw and state.is_unpredicted:
+        return describe_response(ctx, state.item, is_deleting=state.call.deletes_something)
     before = state.for_diff(earlier.before)
     if state.is_part:
         return describe_object(ctx, before)
@@ -228,6 +241,8 @@ def _field_digests(state: ObjectState, loose: Collection[str]) -> str:
 def _action(state: ObjectState, earlier: EarlierCalls) -> ChangeAction:
     if state.is_deletion:
         return ChangeAction.DELETE
+    if state.call.pair.raw:  # the call may create, change or delete any part of what its read shows
+        return ChangeAction.UNKNOWN
     return ChangeAction.CHANGE if earlier.before or state.is_part else ChangeAction.CREATE
 
 

@@ -28,7 +28,7 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     if second is not None and (second.ids, second.name) == (state.ids, state.name):
         first_values = whole_values(pair, state.item, terms)
         second_values = whole_values(pair, second.item, terms)
-        unguarded.update(self_changing(first_values, second_values))
+        unguarded.update(self_changing(first_values, second_values, with_tokens=pair.raw))
         for label, value in first_values.items():
             # The whole object includes its innermost envelope, so its labels can lack the outer ones.
             is_beside = any(f".{each}".endswith(f".{label}") for each in varying)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 from execution.api._deleted_copy import deleted_copy
 from execution.api.redaction import mask_secrets, secrets_of
@@ -31,6 +31,8 @@ from server.intents.declared._fields.references import is_empty
 from server.intents.declared._renames import RENAMED
 from server.intents.declared._stored_values import is_withheld, stored_text
 from server.intents.declared.operations import DeclaredContext
+
+_NOT_PREDICTED: Final = "Remit could not predict the result of this call, so it could not check it."
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,8 @@ class ReadBack:
             return {NOTICE: f"The server now shows another {noun} at this address, so Remit could not read it back."}
         if now.is_deletion:
             return self._about_deletion(now)
+        if now.item is None and self.call.pair.raw:
+            return {NOTICE: f"After the call, `{self.call.pair.read}` found nothing."}
         if now.item is None:
             return {} if self.before[CURRENT].is_absent else {NOTICE: f"{RENAMED} Remit cannot undo this."}
         found = self._about_written_fields(now, ctx)
@@ -90,6 +94,8 @@ class ReadBack:
         return {NOTICE: f"Remit cannot tell what the call's options have deleted besides, or instead of, the {noun}."}
 
     def _about_written_fields(self, now: ObjectState, ctx: DeclaredContext) -> dict[str, str]:
+        if self.call.pair.raw:
+            return {NOTICE: _NOT_PREDICTED}
         differing = [each for each in now.compared if not each.shows_sent]
         stored = {each.label: each.before for each in differing if not is_withheld(each.label, each.sent, each.stored)}
         stored |= dict.fromkeys(self._vanished())
@@ -102,7 +108,7 @@ class ReadBack:
         if unchecked := [*now.unchecked, *(each.label for each in differing)]:
             return {NOTICE: f"Remit could not read back {listed(unchecked)}."}
         if now.is_part:
-            return {NOTICE: "Remit could not predict the result of this call, so it could not check it."}
+            return {NOTICE: _NOT_PREDICTED}
         return {}
 
     def _vanished(self) -> list[str]:

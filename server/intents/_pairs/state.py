@@ -12,7 +12,7 @@ from typing import Any, Final
 from execution.core._calls.readings import CURRENT, Reading, Readings
 from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
-from server.intents._pairs.guard import WHOLE, value_digest, whole_values
+from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
 from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.references import (
@@ -88,6 +88,11 @@ class ObjectState:
         return self.call.pair.action == "update" and self.item is not None and not self.match.fields
 
     @property
+    def is_unpredicted(self) -> bool:
+        """Like `is_part`, and also true if a raw pair's read finds nothing."""
+        return self.is_part or (self.call.pair.raw and self.call.pair.action == "update")
+
+    @property
     def may_select_part(self) -> bool:
         """Whether the arguments may say which part of the object is meant, as a position does."""
         if self.item is None:
@@ -101,7 +106,7 @@ class ObjectState:
     def needs_whole_guard(self) -> bool:
         """A flag such as `notify` is no content. Any other value without a field may be stored anywhere."""
         if self.item is None:
-            return False
+            return self.is_unpredicted
         has_content = any(not isinstance(each, bool) and not is_empty(each) for each in self.unread.values())
         return self.is_deletion or self.is_part or has_content
 
@@ -130,6 +135,8 @@ class ObjectState:
     def shows_write(self) -> bool:
         if self.is_deletion:
             return self.item in (None, [])
+        if self.call.pair.raw:
+            return self.item is None and self.call.deletes_something
         if self.item is None or self.is_other_object:
             return False
         if self.match.fields:
@@ -201,6 +208,8 @@ class ObjectState:
         if call.terms.is_former:
             return formerly_guarded(call.pair, self.item, self.match)
         values = whole_values(call.pair, self.item, call.terms) if call.terms.is_whole else {}
+        if call.pair.raw and call.terms.is_whole:
+            values |= counted_content(call, self.item)
         # These come last, because they stay guarded whatever the terms leave out.
         for label, value in (*self.declared_values.items(), *self.written_values.items()):
             values[label if values.get(label, value) == value else f"{label} "] = value
@@ -223,6 +232,8 @@ class ObjectState:
     def before(self) -> dict[str, Any]:
         if self.item is None:
             return {}
+        if self.call.pair.raw:
+            return dict(self.item) if isinstance(self.item, dict) else {WHOLE: self.item}
         if self.is_deletion or self.is_part:
             shown = _readable(self.item, [snake_case(path[-1]) for path in self.match.unread])
             return shown if isinstance(shown, dict) else {WHOLE: shown}
@@ -230,7 +241,7 @@ class ObjectState:
 
     @property
     def after(self) -> dict[str, Any]:
-        if self.item is None:
+        if self.item is None and not self.is_unpredicted:
             return {path[-1]: value for path, value in self.match.unread.items()} | self._written
         return self._written
 

@@ -22,6 +22,7 @@ from execution.core.outcomes import FailureClass, LookupResult, Present, Receipt
 from execution.core.request import Prepared
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
+from server.intents._pairs.observation import with_observation
 from server.intents._pairs.read_back import ReadBack, whole_receipt
 from server.intents._pairs.restore import listed
 from server.intents._pairs.watch import PairWatch
@@ -81,14 +82,17 @@ class PairedUndoBinding(UndoBinding):
         found = self._remaining_differences(ctx, now)
         if not is_shown:
             found[READ_BACK] = DIFFERS
-        self._add_losses(found, ctx, from_document(saved.before), now)
+        before_undo = from_document(saved.before)
+        self._add_losses(found, ctx, before_undo, now)
+        if before_undo is not None:
+            receipt = with_observation(receipt, self.watch.read_back(ctx, before_undo, now), ctx)
         if not found:
             return Present(receipt=receipt)
 
         if NOTICE in found:
             found[NOTICE] = mask_secrets(found[NOTICE], secrets_of(ctx.settings))
         whole = whole_receipt(receipt, name, context)
-        differing = replace(whole, data={**whole.data, **found})
+        differing = replace(whole, data={**whole.data, **found}, observed=receipt.observed)
         if SEALED in context.params:
             differing = seal_receipt(differing, context.params)
         return Present(receipt=differing, seen=False)

@@ -17,6 +17,7 @@ from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, 
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall, as_declared_type, paired_call
+from server.intents._pairs.raw_responses import whole_response
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.responses import NotShown, ReadFailed, find_object
 from server.intents._pairs.state import ObjectState
@@ -61,7 +62,7 @@ class PairWatch:
             raise NotShown(f"the tool {call.pair.read} is not turned on as a read")
         try:
             response = await self._query(read, call, ctx)
-            found = find_object(call, response)
+            found = whole_response(call, response) if call.pair.raw else find_object(call, response)
         except (BadValue, RecursionError):
             raise NotShown(f"the pair does not fit the tool {read.name}") from None
         page = None

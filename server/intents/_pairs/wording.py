@@ -54,6 +54,8 @@ def shifted_positions(state: ObjectState, earlier: EarlierCalls) -> str:
 
 def _unknown_effect(call: PairedCall) -> str:
     noun = call.pair.noun
+    if call.pair.raw:
+        return f"Remit cannot show which part of the {noun} this changes, or whether it changes anything else"
     if call.pair.part or call.terms.is_part:
         return f"Remit cannot show which part of the {noun} this changes"
     if call.method == "PUT":
@@ -95,7 +97,9 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
 
 def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
     noun = state.call.pair.noun
-    if state.item is None and not earlier.before:
+    if state.call.pair.raw:
+        yield _about_response(state, earlier)
+    elif state.item is None and not earlier.before:
         yield f"The server shows no such {noun} now."
     elif state.is_deletion or state.is_part:
         yield (
@@ -108,6 +112,16 @@ def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
         yield _SERVERS_VERSION
     if may_merge := [each.label for each in state.compared if each.removed_members]:
         yield f"The diff removes the members of {listed(may_merge)} that the call omits. Some servers keep them."
+
+
+def _about_response(state: ObjectState, earlier: EarlierCalls) -> str:
+    read = f"`{state.call.pair.read}`"
+    unread = "Any other content was not read: it is not shown or saved, and an edit of it does not stop the call."
+    if state.item is None:
+        guard = "" if earlier.loose else " If it finds something before the call runs, the call stops."
+        return f"{read} finds nothing now.{guard} {unread}"
+    empty = ", which is empty" if state.item == "" else ""
+    return f"This is the response of {read}{empty}. {unread}"
 
 
 def declared_values(state: ObjectState) -> Iterator[str]:

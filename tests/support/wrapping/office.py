@@ -31,3 +31,18 @@ async def office(desk, tmp_path):
 async def terminal_page(desk, status):
     shown = await desk.asks("approve", status["command_id"], "--show", as_json=False)
     return " ".join(shown.stdout.split())
+
+
+@pytest.fixture
+def raw_office(desk, office):
+    """The same server with the pairs that setup writes for chosen reads."""
+    chosen = {
+        ("read_note", "path"): ["write_note"],
+        ("get_task", "id"): ["set_task_status", "remove_task"],
+        ("get_document_text", "filename"): ["replace_paragraph", "delete_paragraph"],
+    }
+    for (read, argument), writes in chosen.items():
+        pair = {"read": read, "action": "update", "raw": True, "arguments": {argument: f"${{args.{argument}}}"}}
+        for write in writes:
+            desk.edit("office", write, pair=pair)
+    return office

@@ -1,0 +1,24 @@
+"""Records the diff between the readings before and after a paired write, for people to look at.
+
+It decides nothing, because a read can hide a change, or include someone else's.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from execution.api._compare import observed_diff
+from execution.core.outcomes import Receipt
+from server.intents._pairs.read_back import ReadBack
+from server.intents._pairs.state import OBJECT
+from server.intents.declared.operations import DeclaredContext
+
+
+def with_observation(receipt: Receipt, read_back: ReadBack | None, ctx: DeclaredContext) -> Receipt:
+    """Add the masked diff to the receipt, if both readings have the whole object."""
+    if read_back is None or read_back.earlier is None or read_back.now is None:
+        return receipt
+    if OBJECT not in read_back.before or read_back.before[OBJECT].missing:
+        return receipt
+    diff = observed_diff(ctx, read_back.earlier.item, read_back.now.item)
+    return replace(receipt, observed={"read": read_back.call.pair.read, "diff": diff})
