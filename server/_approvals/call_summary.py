@@ -34,6 +34,7 @@ class CallSummary:
     all_count: int = 0
     doubts: Sequence[str] = ()
     has_deleted_copy: bool = False
+    diff: str = ""
 
     @property
     def exceptions(self) -> list[str]:
@@ -70,6 +71,7 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
         all_count=listed.all_count,
         doubts=doubts,
+        diff="\n".join(shown.signed_diffs()),
         has_deleted_copy=any(PreviewData.of(data).packed_deleted_copy for data in results),
     )
 

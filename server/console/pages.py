@@ -67,6 +67,7 @@ from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console._layout.wording import STATES
+from server.console._observations import observed_changes
 from server.console._offers import approval_obstacle, command_actions, freeze_choices, permitted_answers
 from server.console._people.pages import people_page
 from server.console._rules import rules_page
@@ -162,6 +163,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
         blocked_undo=await find_blocked_undo(visit.at, view, visit.viewer),
+        observed=await observed_changes(visit.at, view),
         stored=await stored_values(visit.at, saga),
         emergencies=await visit.at.store.read(lambda conn: list_emergencies(visit, conn, saga.root.command_id)),
         view=view,

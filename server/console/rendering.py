@@ -30,6 +30,7 @@ from server._permissions.viewer import Viewer
 from server.configuration.roles import OperatorVerb, verbs_of
 from server.console._layout import times, wording
 from server.console._layout.call_tables import with_tables
+from server.console._layout.change import is_unpredicted
 from server.console.sessions import ConsoleSession
 from server.installation import Installation
 from server.transport.http_guard import json_response
@@ -133,6 +134,7 @@ _TEMPLATES.filters |= {
     "time": wording.render_time,
     "json": wording.format_json,
     "with_line_breaks": wording.with_line_breaks,
+    "is_unpredicted": is_unpredicted,
     "coded": wording.render_with_code,
     "restriction": wording.restriction_headline,
     "who": wording.display_name,

@@ -58,7 +58,9 @@ def status(
     """
 
     from execution.store._maintenance.archives import archive_file_of
+    from server._history.observations import observations_of
     from server._history.read_log import find_read
+    from server.cli._history.observations import render_observations
     from server.cli._work_undo import find_work_undo, render_result, work_document
 
     async def run_status(at: Installation) -> int:
@@ -71,10 +73,12 @@ def status(
         work = await find_work_undo(at, view.command_id) if view.group else None
         undo_advice = await _blocked_undo_advice(at, view)
         archive = await at.store.read(lambda conn: archive_file_of(conn, view.command_id))
+        observed = await observations_of(at, view)
         data = (
             (status_json(view) if as_json else {})  # its models take longer to build than the status does
             | ({"person": view.person} if view.person else {})
             | work_document(work)
+            | ({"observed": [asdict(each) for each in observed]} if observed else {})
             | ({"archive": archive} if archive else {})
             | await _write_bundle_if_requested(at, view, bundle, with_content=with_content)
         )
@@ -83,6 +87,7 @@ def status(
             render_fields([*_headline_fields(view), ("journal", f"in the archive {archive}" if archive else None)]),
             text_line(""),
             render_steps(view),
+            *render_observations(observed),
             text_line(f"\n{view.titled_message}", "bold"),
             *(text_line(text, "yellow") for text in _problem_and_warning_lines(view)),
             *([text_line(with_home(undo_advice, home))] if undo_advice else []),

@@ -121,10 +121,15 @@ def _object_diff(found: ObjectDiff) -> Diff:
     return Diff(f"{found.action.capitalize()} {found.name}".strip() or "More", diff_lines(found.lines))
 
 
+def is_unpredicted(diff: str) -> bool:
+    """Whether a signed diff only shows the object as it is."""
+    return diff.partition("\n")[0] == UNPREDICTED_HEADER
+
+
 def _signed_diff(text: str) -> Diff:
     """Only the first two lines are a header. A removed line can also start with three hyphens."""
     lines, heading = text.split("\n"), "Changes to the current value"
-    if lines[0] == UNPREDICTED_HEADER:
+    if is_unpredicted(text):
         return Diff("As it is now", diff_lines(lines[2:]))
     if text.startswith("--- "):
         if lines[0] == "--- live":  # the edit of a post, in a plan
