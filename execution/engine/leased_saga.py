@@ -108,8 +108,7 @@ class WorkerContext:
     ) -> DecisionContext:
         """Collect the inputs that the pure core needs. See `DecisionContext` for `evidence` and `excepted`."""
         now_ms = self.clock.now_ms()
-        lane = lane_of(saga)
-        is_approved = lane.kind is not WorkKind.PROPOSAL
+        full, crowded = self._full_systems(saga)
         return DecisionContext(
             now_ms=now_ms,
             quiet_at_ms=self.doubts.quiet_at_ms(saga, now_ms),
@@ -117,8 +116,8 @@ class WorkerContext:
             claims_max=self.settings.claims_max,
             review_owner=self.settings.review_owner,
             closed=self._add_jitter(self.pace.paused_systems()),
-            full=self._add_jitter(self.pace.full_systems(lane.share, urgent=False, approved=is_approved)),
-            crowded=self._add_jitter(self.pace.full_systems(lane.share, urgent=True)),
+            full=self._add_jitter(full),
+            crowded=self._add_jitter(crowded),
             windows=self.settings.windows.for_saga(definition),
             excepted=excepted,
             evidence=evidence,
@@ -126,6 +125,16 @@ class WorkerContext:
             shared=lambda command_id: action_of(definition, saga, saga.member(command_id)).shared,
             rechecked=lambda command_id: action_of(definition, saga, saga.member(command_id)).rechecked,
         )
+
+    def _full_systems(self, saga: SagaState) -> tuple[dict[str, int], dict[str, int]]:
+        """Return the systems whose queue has no room for the saga's ordinary work, and for its urgent work."""
+        if not self.pace.has_full_queue():  # the usual case, in which the lane does not matter
+            return {}, {}
+        lane = lane_of(saga)
+        is_approved = lane.kind is not WorkKind.PROPOSAL
+        ordinary = self.pace.full_systems(lane.share, urgent=False, approved=is_approved)
+        urgent = self.pace.full_systems(lane.share, urgent=True)
+        return ordinary, urgent
 
     def _add_jitter(self, paused: dict[str, int]) -> dict[str, int]:
         """Add jitter, so that commands waiting for one system do not all wake together."""

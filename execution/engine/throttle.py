@@ -399,6 +399,10 @@ class Throttle:
         now = self._clock.now_ms() if found else 0
         return {name: until for name, until in found.items() if until > now}
 
+    def has_full_queue(self) -> bool:
+        """Whether all places are taken in any system's queue. If not, `full_systems` is empty for everyone."""
+        return any(at.queued >= at.rules.waiting for at in self._systems.values())
+
     def full_systems(self, tenant: str, *, urgent: bool, approved: bool = False) -> dict[str, int]:
         """Return the systems whose queue is full for the tenant, and when to try again.
 

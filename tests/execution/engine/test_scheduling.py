@@ -200,7 +200,9 @@ async def test_a_queue_full_of_previews_turns_away_only_that_agents_previews(clo
     assert list(pace.full_systems(PREVIEWS.share, urgent=False)) == ["cms"]
     assert pace.full_systems(OTHERS.share, urgent=False) == {}
     assert pace.full_systems(WRITES.share, urgent=False, approved=True) == {}
+    assert pace.has_full_queue()
     pace.release("cms")
+    assert not pace.has_full_queue()
     pace.release("cms")
     await waiting
 
