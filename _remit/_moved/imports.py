@@ -164,6 +164,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.articles": ("execution.sagas.publishing._site.take_over:check_take_over",),
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store._commands.acts:"),
     "execution.views.review_case": ("execution.core._calls.readings:STATE_UNCLEAR",),
+    "execution.views.search": (
+        "execution.core._calls.attachments:AGENT_REASON",
+        "execution.core._calls.attachments:REQUEST_ID",
+        "unicodedata:",
+    ),
     "execution.views.status": (
         "execution.admission.history:load_object_state",
         "execution.views._change_requests:with_change_request",

@@ -67,8 +67,11 @@ async def reapply_erasures(store: Store, clock: Clock) -> tuple[str, ...]:
 
 
 def _erase_content(conn: Connection, sha256: str, now_ms: int) -> bool:
+    from execution.store._objects import search_texts  # every command loads this module, and few erase anything
+
     was_stored = artifacts.erase(conn, sha256, now_ms)
     attachments.delete_index_entries(conn, sha256)
+    search_texts.refresh_owners(conn, [sha256])
     return was_stored
 
 

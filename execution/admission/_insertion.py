@@ -24,6 +24,7 @@ from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
 from execution.store._access import authority
 from execution.store._commands import acts, artifacts, normal_forms, registry, requests
 from execution.store._commands.units import apply_unit
+from execution.store._objects import search_texts
 from execution.store._sql.locking import admission_locks
 from execution.store.connection import Connection
 from execution.store.errors import LocksHeld
@@ -131,6 +132,7 @@ def _insert_new_saga(conn: Connection, incoming: PlannedProposal, now: int, ids:
         apply_unit(conn, admission_unit(saga, incoming, now, held))
     authority.put_grant(conn, build_grant(saga.root, incoming, policy, now))
     _record_request(conn, saga.root, incoming)
+    search_texts.add(conn, saga)
     for normal_key in incoming.normal_keys:
         normal_forms.add(conn, saga.root, normal_key)
     return AcceptedProposal(

@@ -39,6 +39,7 @@ _FIRST_MISSING_TABLE: Final = {
     "0017": "preview_progress",
     "0018": "requests",
     "0019": "normal_forms",
+    "0020": "search_texts",
 }
 """For each older schema that a release can have moved to PostgreSQL, a table that the next migration adds."""
 

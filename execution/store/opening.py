@@ -34,10 +34,10 @@ from execution.store.incarnation import is_lost
 from execution.store.writer import Store
 
 T = TypeVar("T")
-REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 21))
+REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 22))
 """All migrations, oldest first. A test compares them with the files."""
 HEAD: Final = REVISIONS[-1]
-_OLDER_ARCHIVES: Final = ("0013", "0014", "0015", "0016", "0017", "0018", "0019")
+_OLDER_ARCHIVES: Final = ("0013", "0014", "0015", "0016", "0017", "0018", "0019", "0020")
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
 """Versions that keep every release from opening a journal during and after a move (`_maintenance.transfer`)."""

@@ -60,6 +60,8 @@ _INDEXED_CHARS_MAX: Final = 200
 """WordPress's limit for a slug. PostgreSQL would reject a row whose index entry is too long."""
 _ARTICLE_PIVOT: Final = "effect_class = 'PIVOT' AND object_kind = 'article' AND receipt IS NOT NULL"
 _EXTERNAL_ID: Final = f"substr(external_resource_id, 1, {_INDEXED_CHARS_MAX})"
+_TRACE: Final = "substr(trace_id, 4, 32)"
+"""The trace ID in a stored `traceparent`."""
 _AFTER_SLUG: Final = f"""substr(receipt, instr(receipt || '"slug":"', '"slug":"') + 8, {_INDEXED_CHARS_MAX})"""
 _SLUG: Final = {
     "sqlite": f"""substr({_AFTER_SLUG}, 1, instr({_AFTER_SLUG} || '"', '"') - 1)""",
@@ -138,6 +140,14 @@ COMMANDS: Final = Table(
         "completed_at_ms",
         "command_id",
         **_where("parent_id IS NULL AND external_resource_id IS NOT NULL"),
+    ),
+    Index(
+        "ix_commands_trace",
+        "tenant",
+        text(_TRACE),
+        "created_at_ms",
+        "command_id",
+        **_where("parent_id IS NULL AND trace_id IS NOT NULL"),
     ),
     Index("ix_commands_post", "tenant", "site", text(_EXTERNAL_ID), "workflow_id", **_where(_ARTICLE_PIVOT)),
     *(
@@ -731,3 +741,25 @@ NAME_INDEX: Final = Table(
     Index("ix_name_index_document", "document"),
 )
 """From the names of changed objects to their commands (`execution.store._objects.name_index`)."""
+
+SEARCH_TEXTS: Final = Table(
+    "search_texts",
+    METADATA,
+    *map(_text, ("root_id", "object_name", "text")),
+    _int("block"),
+    PrimaryKeyConstraint("root_id"),
+    Index("ix_search_texts_block", "block"),
+)
+"""The searchable text of each command (`execution.store._objects.search_texts`)."""
+# PostgreSQL's statistics would keep samples of the text after its erasure.
+_KEEP_NO_SAMPLES: Final = DDL("ALTER TABLE search_texts ALTER COLUMN text SET STATISTICS 0")  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
+event.listen(SEARCH_TEXTS, "after_create", _KEEP_NO_SAMPLES.execute_if(dialect="postgresql"))
+
+SEARCH_FILTERS: Final = Table(
+    "search_filters",
+    METADATA,
+    *map(_int, ("bucket", "block", "bits")),
+    PrimaryKeyConstraint("bucket", "block"),
+    sqlite_with_rowid=False,
+)
+"""Tells which blocks of `search_texts` a search can skip (`execution.store._commands.search_blocks`)."""

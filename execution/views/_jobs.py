@@ -10,6 +10,7 @@ from execution.core.states import Blocker
 from execution.store._commands import registry
 from execution.store._commands.attachments import readable_params
 from execution.store._commands.registry import PageCursor
+from execution.store._commands.search_query import TextQuery
 from execution.store._objects.search import SearchCandidate, candidates
 from execution.store.connection import Connection
 from execution.views.search import SCANNED_MAX, SearchCriteria, search_words, searchable_text
@@ -28,12 +29,14 @@ def find_jobs(
     """
     search = _JobSearch(conn, wanted)
     found: list[Command] = []
-    for scanned, row in enumerate(candidates(conn, wanted.tenant, "", wanted.principal, after)):
+    for scanned, row in enumerate(candidates(conn, wanted.tenant, "", wanted.principal, after, search.text_query())):
         if len(found) >= limit or scanned >= scanned_max or search.loaded >= LOADED_MAX:
             return found, after
         if root := search.job_of(row):
             found.append(root)
         after = PageCursor(created_at_ms=row.created_at_ms, command_id=row.command_id)
+    if wanted.text and wanted.visible is not None and len(found) >= limit:
+        return found, after  # otherwise the link to a next page would reveal that a hidden command matches
     return found, None
 
 
@@ -50,6 +53,13 @@ class _JobSearch:
         self._words = search_words(wanted.text)
         self._visible = wanted.visible
         self.loaded = 0
+
+    def text_query(self) -> TextQuery | None:
+        """Return the query for the words, or None if there are none."""
+        if not self._words:
+            return None
+        id_words = [word for word in self._words if word.startswith("cmd_")]
+        return TextQuery(words=self._words, id_words=id_words, with_plans=True)
 
     def job_of(self, row: SearchCandidate) -> Command | None:
         """Return the row's command if it is a matching job."""

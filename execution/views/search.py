@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import json
-import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core.command import Command
 from execution.core.states import State
 from execution.store._commands import registry
 from execution.store._commands.attachments import readable_params
 from execution.store._commands.registry import PageCursor
 from execution.store._objects import history as object_history
-from execution.store._objects.search import OPEN, SearchCandidate, candidates, exact_matches
+from execution.store._objects.search import OPEN, SearchCandidate, candidates, exact_matches, fold_text, text_of_command
 from execution.store.connection import Connection
 from execution.views.summary import summarize_saga
 
@@ -23,7 +21,9 @@ SCANNED_MAX: Final = 10_000
 LOADED_MAX: Final = 500
 """A page ends after scanning or loading this many commands, even if it is not full."""
 SCANNED_AFTER_EXACT_MAX: Final = 100
-"""A first page that has exact matches looks for others only among the most recent commands."""
+"""A first page that has exact matches checks only this many other commands."""
+_ID_WORD_CHARS_MIN: Final = 6
+"""A shorter word would occur in random IDs by chance."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,7 +57,7 @@ def search(
     first = [row.command_id for row in named if _matches_columns(row, wanted) and _matches_status(conn, row, wanted)]
     found, words, loaded = [] if after else list(first), search_words(wanted.text), 0
     scanned_max = min(SCANNED_AFTER_EXACT_MAX, SCANNED_MAX) if found else SCANNED_MAX
-    for scanned, row in enumerate(candidates(conn, wanted.tenant, wanted.state, wanted.principal, after)):
+    for scanned, row in enumerate(_candidates_with_words(conn, wanted, words, after)):
         if scanned and (len(found) >= limit or scanned >= scanned_max or loaded >= max(limit, LOADED_MAX)):
             return found, after
         if row.command_id not in first and _matches_columns(row, wanted) and _matches_words(conn, row, words):
@@ -65,7 +65,20 @@ def search(
             if _matches_status(conn, row, wanted):
                 found.append(row.command_id)
         after = PageCursor(created_at_ms=row.created_at_ms, command_id=row.command_id)
+    if words and wanted.visible is not None and len(found) >= limit:
+        return found, after  # otherwise the link to a next page would reveal that a hidden command matches
     return found, None
+
+
+def _candidates_with_words(
+    conn: Connection, wanted: SearchCriteria, words: list[str], after: PageCursor | None
+) -> Iterator[SearchCandidate]:
+    text = None
+    if words:
+        from execution.store._commands.search_query import TextQuery  # `remit ls` starts faster without it
+
+        text = TextQuery(words=words, id_words=[word for word in words if len(word) >= _ID_WORD_CHARS_MIN])
+    return candidates(conn, wanted.tenant, wanted.state, wanted.principal, after, text)
 
 
 def _matches_columns(row: SearchCandidate, wanted: SearchCriteria) -> bool:
@@ -77,25 +90,17 @@ def _matches_words(conn: Connection, row: SearchCandidate, words: list[str]) -> 
     if not words:
         return True
     text = searchable_text(row.object_id, readable_params(conn, row.command_id, row.params))
-    # A short word would occur in random IDs by chance.
-    return all(word in text or (len(word) >= 6 and word in row.command_id.lower()) for word in words)
+    return all(word in text or (len(word) >= _ID_WORD_CHARS_MIN and word in row.command_id.lower()) for word in words)
 
 
 def search_words(text: str) -> list[str]:
     """Split a query into the words to look for in `searchable_text`."""
-    return _normalize_text(text).split()
+    return fold_text(text).split()
 
 
 def searchable_text(object_id: str, params: str) -> str:
     """Return a command's title, object name, slug, request ID and reason, ignoring case and Unicode composition."""
-    stored = json.loads(params or "{}")
-    plan = stored.get("plan", {})
-    names = f"{plan.get('title', '')} {plan.get('key_label') or object_id} {plan.get('slug', '')}"
-    return _normalize_text(f"{names} {stored.get(REQUEST_ID, '')} {stored.get(AGENT_REASON, '')}")
-
-
-def _normalize_text(text: str) -> str:
-    return unicodedata.normalize("NFKC", text).casefold()
+    return text_of_command(object_id, json.loads(params or "{}"))
 
 
 def _matches_status(conn: Connection, row: SearchCandidate, wanted: SearchCriteria) -> bool:

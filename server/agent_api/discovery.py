@@ -22,6 +22,7 @@ from execution.core.identity import workflow_id
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView
 from execution.store._commands.registry import PAGE_MAX, PageCursor, RootFilter
+from execution.store._commands.search_query import TextQuery
 from execution.views.search import search_words, searchable_text
 from server.agent_api.arguments import QueryCommandStatus
 from server.agent_api.errors import GatewayRefused, standard_refusal
@@ -105,6 +106,9 @@ class CommandDiscovery:
         claims, after = capability.claims, None
         principal = None if QueryScope() in query_scopes(claims.details) else claims.sub
         wanted = RootFilter(tenant=claims.tenant, principal=principal, site=query.site, unfinished=query.unfinished)
+        words = _words_of(query.search or "")
+        if words:
+            wanted = replace(wanted, text=TextQuery(words=words, agent=claims.sub))
         if query.cursor and not query.cursor.isdecimal():
             last = await self.gateway.statuses.view(query.cursor)
             if last is None or not may_see_command(capability, last):
@@ -119,7 +123,7 @@ class CommandDiscovery:
                 root
                 for root in roots
                 if may_see_command(capability, root)
-                and _matches_search(root, query.search, claims.sub)
+                and _matches_search(root, words, claims.sub)
                 and (query.search or not (root.is_terminal and link_of(root)))  # a plan stands for its calls
             ]
             if len(found) > PAGE or after is None:
@@ -243,13 +247,17 @@ def _version_to_edit(
     return (current or proposals)[-1]
 
 
-def _matches_search(root: Command, search: str | None, agent: str) -> bool:
-    """Whether every word occurs in the object's ID, title or slug. A URL stands for its last path segment."""
-    if search is None:
-        return True
+def _words_of(search: str) -> list[str]:
+    """Split a search into words. A URL stands for its last path segment."""
     if "://" in search:
-        search = unquote(search.partition("#")[0].partition("?")[0].rstrip("/").rpartition("/")[2]).removesuffix(
-            ".html"
-        )
+        path = search.partition("#")[0].partition("?")[0].rstrip("/")
+        search = unquote(path.rpartition("/")[2]).removesuffix(".html")
+    return search_words(search)
+
+
+def _matches_search(root: Command, words: Sequence[str], agent: str) -> bool:
+    """Whether every word occurs in the object's ID, title or slug."""
+    if not words:
+        return True
     text = searchable_text(root.object_id, root.params if root.principal == agent else "")
-    return all(word in text or word in root.object_id for word in search_words(search))
+    return all(word in text or word in root.object_id for word in words)

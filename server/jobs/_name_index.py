@@ -16,6 +16,7 @@ from execution.store.connection import Connection
 from execution.views._changed_objects import changed_objects, indexed_names
 from server.installation import Installation
 from server.jobs import schedule
+from server.jobs._search_blocks import build_search_blocks
 
 JOB: Final = "name index"
 EVERY_S: Final = 300.0
@@ -34,9 +35,10 @@ class IndexProgress:
 
 
 async def index_periodically(at: Installation) -> None:
-    """Run until cancelled. Workers that index the same command write the same entries."""
+    """Index texts and names until cancelled. Workers that index the same command write the same entries."""
     while True:
         await asyncio.sleep(EVERY_S)
+        await build_search_blocks(at.store)
         while await index_next_batch(at):
             pass
 

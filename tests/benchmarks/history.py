@@ -69,7 +69,7 @@ def copy_commands(root_id, kind, numbers, conn):
     ]
     conn.execute(COPIES.insert(), rows)
     name = registry.find(conn, root_id).object_id
-    for table in (schema.COMMANDS, schema.APPROVALS, schema.GRANTS):
+    for table in (schema.COMMANDS, schema.APPROVALS, schema.GRANTS, schema.SEARCH_TEXTS):
         values = [copied_value(column, kind, name) for column in table.c]
         source = sa.select(*values).select_from(COPIES.join(table, table.c.root_id == root_id))
         conn.execute(table.insert().from_select(list(table.c), source))
@@ -82,6 +82,8 @@ def copied_value(column, kind, name):
         return column + copy.digits
     if column.name in IDS:
         return "cmd_" + copy.digits + sa.func.substr(column, 13, type_=sa.Text)
+    if kind == "other" and column.name in ("object_name", "text"):
+        return sa.func.replace(column, name, name + copy.digits)
     if column.table is not schema.COMMANDS:
         return column
     if column.name in ("created_at_ms", "completed_at_ms"):

@@ -166,7 +166,7 @@ def test_a_released_journal_in_postgresql_is_migrated_without_a_freeze(release, 
     assert old.remit("move-to-postgresql", postgres_url).code == 0
     old.issue()
     assert new.remit("up").error == "store_too_old"
-    assert new.remit("migrate").document == {"before": "0013", "after": "0020"}
+    assert new.remit("migrate").document == {"before": "0013", "after": "0021"}
     assert (new.remit("ls").document["frozen"], new.remit("reads").document["reads"]) == ([], [])
     assert new.remit("token", "inspect", str(old.token)).document["reads"] == []
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, fields
 from functools import lru_cache
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from sqlalchemy import (
     ColumnElement,
@@ -36,6 +36,9 @@ from execution.store._sql.rows import APPROVAL, ATTEMPT, COMMAND, REVIEW, RowMap
 from execution.store._sql.statements import CompiledQuery
 from execution.store.connection import Statement
 from execution.store.errors import CommandNotFound
+
+if TYPE_CHECKING:
+    from execution.store._commands.search_query import TextQuery
 
 T = TypeVar("T")
 C: Final = schema.COMMANDS.c
@@ -264,6 +267,7 @@ class RootFilter:
     ended_since_ms: int | None = None
     scheduled: bool | None = None
     """Whether the command is approved and waits for its scheduled time."""
+    text: TextQuery | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -279,7 +283,10 @@ def page_of_roots(
 ) -> tuple[tuple[Command, ...], PageCursor | None]:
     """Roots, newest first, and where the next page begins (None: this was the last)."""
     limit = min(limit, PAGE_MAX)
-    statement = select(schema.COMMANDS).where(ROOTS, *_filter_conditions(wanted))
+    conditions = _filter_conditions(wanted)
+    if wanted.text is not None:
+        conditions = wanted.text.narrow(conn, conditions)
+    statement = select(schema.COMMANDS).where(ROOTS, *conditions)
     # Adding zero stops the planner from walking all roots by date when another index finds the few that match.
     created = C.created_at_ms + 0 if wanted.unfinished or wanted.workflow_id else C.created_at_ms
     if after is not None:

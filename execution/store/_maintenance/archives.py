@@ -24,6 +24,7 @@ from execution.store._commands import artifacts, leaves
 from execution.store._commands.artifacts import Artifact
 from execution.store._commands.leaves import MerkleLeaf
 from execution.store._commands.registry import ROOTS, C
+from execution.store._objects import search_texts
 from execution.store._sql.driver_errors import corruption_error
 
 Rows = Sequence[Mapping[str, Any]]
@@ -113,6 +114,7 @@ def remove_from_journal(conn: Connection, whole: SagaRows, file: str, alone: Col
     if gone != len(whole.events):
         raise corruption_error("the journal", f"the events of {whole.root_id} do not match its registry row")
     artifacts.remove_archived(conn, alone, before_ms)
+    search_texts.refresh_owners(conn, alone)
     return True
 
 
@@ -135,6 +137,7 @@ def restore_saga(conn: Connection, whole: SagaRows, now_ms: int) -> bool:
     _insert_rows(conn, schema.EVENTS, events)
     for each in whole.contents:
         artifacts.restore_from_archive(conn, each, now_ms)
+    search_texts.refresh_owners(conn, [each.sha256 for each in whole.contents])
     return True
 
 

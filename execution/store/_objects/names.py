@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, Text, literal_column, select
 
 from execution.store import schema
 from execution.store._commands.registry import ROOTS, C
@@ -27,11 +27,12 @@ def ids_starting_with(conn: Connection, kind: str, prefix: str) -> list[str]:
 
 
 def commands_of_trace(conn: Connection, tenant: str, trace: str) -> list[str]:
-    """Return the IDs of the commands that were proposed in a trace, oldest first. No index serves this.
+    """Return the IDs of the commands that were proposed in a trace, oldest first.
 
     The calls of a plan and the steps after a publication have the trace of their command, and are left out.
     """
-    in_trace = select(C.command_id, C.correlation_id).where(ROOTS, C.tenant == tenant, C.trace_id.like(f"00-{trace}-%"))
+    has_trace = (C.trace_id.is_not(None), literal_column(schema._TRACE, Text) == trace)
+    in_trace = select(C.command_id, C.correlation_id).where(ROOTS, C.tenant == tenant, *has_trace)
     proposed: list[str] = []
     origins: set[str] = set()
     for command_id, correlation_id in conn.execute(in_trace.order_by(C.created_at_ms, C.command_id).limit(_TRACED_MAX)):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from typing import Final, NamedTuple
+import unicodedata
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, exists, or_, select
 
+from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core.command import Command
 from execution.core.states import TERMINAL, Blocker, State
 from execution.store import schema
@@ -14,6 +16,9 @@ from execution.store._commands import requests
 from execution.store._commands.registry import ROOTS, C, PageCursor
 from execution.store._objects import history as object_history
 from execution.store._sql.rows import COMMAND
+
+if TYPE_CHECKING:
+    from execution.store._commands.search_query import TextQuery
 
 OPEN: Final = "open"
 """Selects every unfinished command."""
@@ -38,14 +43,29 @@ class SearchCandidate(NamedTuple):
 _CANDIDATES: Final = select(*(C[name] for name in SearchCandidate._fields)).where(ROOTS)
 
 
+def fold_text(text: str) -> str:
+    """Remove the differences of case and Unicode composition."""
+    return unicodedata.normalize("NFKC", text).casefold()
+
+
+def text_of_command(object_id: str, params: Mapping[str, Any]) -> str:
+    """Return the text in which a search looks. `search_texts` stores it, so a change here needs a migration."""
+    plan = params.get("plan", {})
+    names = f"{plan.get('title', '')} {plan.get('key_label') or object_id} {plan.get('slug', '')}"
+    return fold_text(f"{names} {params.get(REQUEST_ID, '')} {params.get(AGENT_REASON, '')}")
+
+
 def candidates(
-    conn: Connection, tenant: str, state: str, principal: str, after: PageCursor | None
+    conn: Connection, tenant: str, state: str, principal: str, after: PageCursor | None, text: TextQuery | None = None
 ) -> Iterator[SearchCandidate]:
     """Yield the roots that may match, newest first. One index narrows them, and the caller checks the rest."""
     # These no-op expressions stop the planner from walking all roots by date to find a rare state or agent.
     command_id = C.command_id + "" if state or principal else C.command_id
     created = C.created_at_ms + 0 if state and state not in TERMINAL else C.created_at_ms
-    query = _CANDIDATES.where(*_index_conditions(tenant, state, principal)).order_by(created.desc(), command_id.desc())
+    conditions = _index_conditions(tenant, state, principal)
+    if text is not None:
+        conditions = text.narrow(conn, conditions)
+    query = _CANDIDATES.where(*conditions).order_by(created.desc(), command_id.desc())
     size = BATCH_MIN
     while True:
         batch = query.limit(size)
