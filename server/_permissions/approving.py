@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.policy._permissions import SIGNED_ACCESS, Action, ownership_refusal, refusal
@@ -21,6 +23,12 @@ def possible_approvers(settings: Settings, saga: SagaState) -> tuple[str, ...]:
     approvers = approvers_of(settings)
     allowed = (name for name in approvers if refusal(approvers, name, Action.APPROVE, saga.root) is None)
     return tuple(name.removeprefix(PERSON) for name in allowed)
+
+
+def approvable_by(settings: Settings, name: str, roots: Iterable[Command]) -> set[str]:
+    """Return the IDs of the commands whose `possible_approvers` include this operator."""
+    approvers = approvers_of(settings)
+    return {root.command_id for root in roots if refusal(approvers, PERSON + name, Action.APPROVE, root) is None}
 
 
 def remaining_approvers(settings: Settings, saga: SagaState) -> list[str]:

@@ -1,90 +1,65 @@
-"""Compares the CPU time of the console's inbox with that of the last release, with 100 waiting proposals.
+"""Compares the CPU time of the console's pages with 200 and 20 waiting proposals, and the last page with the first.
 
-Run as a module, this fills a home in the current folder with the Remit that it imports. For each line on its input,
-it then opens the inbox and prints the milliseconds of CPU. The two versions take turns, so both see the same load.
+No worker runs while the pages are measured. They are opened in turns, so all of them see the same load.
 """
 
 import asyncio
 import statistics
-import subprocess
-import sys
 import time
-from contextlib import ExitStack
-from pathlib import Path
+from contextlib import AsyncExitStack
 
-import execution
-from tests.benchmarks.baselines import Unavailable, print_ratio
-from tests.benchmarks.last_release import CURRENT, RELEASE, environments
+from tests.benchmarks.baselines import print_ratio
+from tests.support.console.busy_home import KINDS, busy_home
 
-PROPOSALS = 100
-KINDS = 5
-WARM_UP = 2
-ROUNDS = 9
-RATIO_MAX = 0.5
-WORKLOADS = {
-    "tickets": "SQL with request IDs, for 20 customers",
-    "mixed": "SQL, wrapped calls, articles, plans and undos, and 20 failed calls",
-}
+FEW = 20
+MANY = 200
+WARM_UP = 1
+ROUNDS = 5
+LAST_TO_FIRST_MAX = 3
 
 
 def report(folder):
-    versions = environments(folder)
-    for workload, description in WORKLOADS.items():
-        with ExitStack() as stack:
-            consoles = {name: _start(folder / workload / name, workload, versions[name], stack) for name in versions}
-            sources = {_reply(console) for console in consoles.values()}
-            assert len(sources) == len(consoles), "both processes imported the same version"
-            rounds = [{name: _open_inbox(each) for name, each in consoles.items()} for _ in range(WARM_UP + ROUNDS)]
-        current, released = (statistics.median(each[name] for each in rounds[WARM_UP:]) for name in (CURRENT, RELEASE))
-        print(f"{PROPOSALS} proposals ({description}): {current:.0f} ms of CPU, {RELEASE} {released:.0f} ms")
-        print_ratio(RELEASE, current / released, at_most=RATIO_MAX)
+    for kind in KINDS:
+        asyncio.run(_compare(folder / f"{kind} apart", kind, is_one_object=False))
+        if kind != "articles":  # a new version of an article replaces the one that waits
+            asyncio.run(_compare(folder / f"{kind} together", kind, is_one_object=True))
 
 
-def _start(folder, workload, environment, stack):
-    folder.mkdir(parents=True)
-    command = [sys.executable, "-P", "-m", __name__, workload]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    return stack.enter_context(subprocess.Popen(command, cwd=folder, env=environment, **pipes))
+async def _compare(folder, kind, *, is_one_object):
+    pages = {}
+    async with AsyncExitStack() as stack:
+        for count in (FEW, MANY):
+            home_folder = folder / str(count)
+            home_folder.mkdir(parents=True)
+            home = await stack.enter_async_context(busy_home(home_folder))
+            command_ids = await _fill(home, kind, count, is_one_object=is_one_object)
+            operator = await stack.enter_async_context(home.console())
+            pages["inbox", count] = operator, "/"
+            pages["first page", count] = operator, f"/approvals/{command_ids[0]}"
+            pages["last page", count] = operator, f"/approvals/{command_ids[-1]}"
+        used_ms = await _median_cpu_ms(pages)
+
+    print(f"{kind}, on {'one object' if is_one_object else 'different objects'}")
+    for page in ("inbox", "first page", "last page"):
+        few, many = used_ms[page, FEW], used_ms[page, MANY]
+        print(f"  {page:12}{many:5.0f} ms of CPU with {MANY} waiting, {few:.0f} ms with {FEW}: {many / few:.2f} times")
+    print_ratio("first page", used_ms["last page", MANY] / used_ms["first page", MANY], at_most=LAST_TO_FIRST_MAX)
 
 
-def _open_inbox(console):
-    print(file=console.stdin, flush=True)
-    return float(_reply(console))
-
-
-def _reply(console):
-    line = console.stdout.readline()
-    if not line:
-        raise Unavailable("a console has stopped; its error is above")
-    return line
-
-
-async def serve(workload):
-    from tests.support.console.busy_home import busy_home  # only these processes need the test servers
-
-    async with busy_home(Path.cwd()) as home:
-        await _fill(home, workload)
-        async with home.console() as operator:
-            print(execution.__file__, flush=True)
-            while await asyncio.to_thread(sys.stdin.readline):
-                began_s = time.process_time()
-                page = await operator.get("/")
-                used_s = time.process_time() - began_s
-                assert page.text.count("<li data-id=") == 50
-                print(used_s * 1000, flush=True)
-
-
-async def _fill(home, workload):
-    if workload == "tickets":
-        async with home.agent() as agent:
-            for number in range(PROPOSALS):
-                await home.propose_ticket(agent, number)
-        return
-    await home.add_rule()
+async def _fill(home, kind, count, *, is_one_object):
+    command_ids = []
     async with home.agent() as agent:
-        for _ in range(PROPOSALS // KINDS):
-            await home.propose_one_of_each(agent)
+        for number in range(1, count + 1):
+            command_ids.append(await home.propose(agent, kind, number, target=1 if is_one_object else number))
+    return command_ids
 
 
-if __name__ == "__main__":
-    asyncio.run(serve(sys.argv[1]))
+async def _median_cpu_ms(pages):
+    samples = {name: [] for name in pages}
+    for _ in range(WARM_UP + ROUNDS):
+        for name, (operator, path) in pages.items():
+            began_s = time.process_time()
+            page = await operator.get(path)
+            samples[name].append((time.process_time() - began_s) * 1000)
+            assert page.status_code == 200, page.text
+    return {name: statistics.median(times[WARM_UP:]) for name, times in samples.items()}

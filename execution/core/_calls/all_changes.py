@@ -71,12 +71,23 @@ def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> obj
 
 def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
     """Return the changes that the data of a call's checks holds. Empty if the page itself shows them all."""
-    packed = filter(None, (PreviewData.of(data).packed_changes for data in results))
     return [
         Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=_side(before), after=_side(after))
-        for text in packed
-        for action, kind, name, key, before, after in json.loads(zlib.decompress(base64.b64decode(text)))
+        for action, kind, name, key, before, after in _packed_rows(results)
     ]
+
+
+def unpack_keys(results: Iterable[Mapping[str, Any]]) -> set[str]:
+    """Return only the keys of the changes that `unpack` returns, which is several times faster."""
+    return {key for _action, _kind, _name, key, _before, _after in _packed_rows(results)}
+
+
+def _packed_rows(results: Iterable[Mapping[str, Any]]) -> list[list[Any]]:
+    rows: list[list[Any]] = []
+    for data in results:
+        if packed := PreviewData.of(data).packed_changes:
+            rows += json.loads(zlib.decompress(base64.b64decode(packed)))
+    return rows
 
 
 def _side(stored: Any) -> Any:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, bindparam, exists, func, select
+from sqlalchemy import Connection, bindparam, exists, func, or_, select
 
 from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._decisions.restored_steps import asks_whether_it_ran
 from execution.core.command import Command
-from execution.core.states import ApprovalState, ReviewKind, State
+from execution.core.states import ApprovalState, Blocker, ReviewKind, State
 from execution.store import schema
 from execution.store._approvals.dropped_writes import dropped_writes
 from execution.store._approvals.recent import is_recent
-from execution.store._commands.registry import ROOTS, C
-from execution.store._sql.rows import REVIEW
+from execution.store._commands.registry import ROOTS, UNFINISHED, C
+from execution.store._sql.rows import COMMAND, REVIEW
 from execution.store._sql.statements import CompiledQuery
 
 _ENDED_ON_PURPOSE: Final = (
@@ -27,6 +27,7 @@ _ENDED_ON_PURPOSE: Final = (
     "approval_expired",
     "superseded",
 )
+_STOPPING: Final = (Blocker.HELD, Blocker.AWAITING_AUTHORIZATION, Blocker.FINDING_OPEN)
 _A: Final = schema.APPROVALS.c
 _STEPS: Final = schema.COMMANDS.alias("steps").c
 HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
@@ -97,6 +98,15 @@ def waiting_requests(conn: Connection, tenant: str, now_ms: int) -> list[Waiting
         .where(_A.expires_at_ms > now_ms)
     )
     return [WaitingRequest(*row) for row in conn.execute(wanted.order_by(C.created_at_ms + 0, C.command_id))]
+
+
+def stopped_roots(conn: Connection, tenant: str, limit: int) -> list[Command]:
+    """Return the newest commands that wait for an operator for another reason than an approval, oldest first."""
+    is_stopped = or_(*(C.blockers.contains(blocker.value) for blocker in _STOPPING))
+    wanted = select(schema.COMMANDS).where(ROOTS, C.tenant == tenant, UNFINISHED, is_stopped)
+    # Adding zero stops the planner from walking all roots by date.
+    newest = wanted.order_by((C.created_at_ms + 0).desc(), C.command_id.desc()).limit(limit)
+    return [COMMAND.load(row) for row in reversed(conn.execute(newest).all())]
 
 
 def roots_that_may_have_run(conn: Connection) -> set[str]:

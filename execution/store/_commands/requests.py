@@ -22,6 +22,8 @@ from execution.store.columns import text_constant
 RECENT_MAX: Final = 20
 """How many of the newest commands with the same values are examined."""
 _NAMED_MAX: Final = 500
+_SENDING: Final = select(schema.ATTEMPTS.c.root_id).where(text("settlement = 'OPEN'"))  # the condition of the index
+_ANY_SENDING: Final = CompiledQuery(_SENDING.limit(literal_column("1")))
 
 
 class RequestRow(NamedTuple):
@@ -129,12 +131,14 @@ def roots_with_open_attempts(
     conn: Connection, values_keys: Collection[str], normal_keys: Collection[str] = ()
 ) -> list[str]:
     """Return the unfinished commands with any of these values that have sent a write without a proven outcome."""
-    sending = select(schema.ATTEMPTS.c.root_id).where(text("settlement = 'OPEN'"))  # the condition of the index
+    # Usually none is open, and the inbox would otherwise build and run the search below for each of its rows.
+    if _ANY_SENDING.first(conn) is None:
+        return []
     own_values = select(_R.values_key).where(_R.root_id == C.command_id).scalar_subquery()
     has_values = or_(C.workflow_id.in_(values_keys), own_values.in_(values_keys))
     if normal_keys:
         form = schema.NORMAL_FORMS.c
         own_forms = select(form.root_id).where(form.root_id == C.command_id, form.normal_key.in_(normal_keys))
         has_values = or_(has_values, own_forms.exists())
-    wanted = select(C.command_id).where(C.command_id.in_(sending), C.state.not_in(sorted(TERMINAL)), has_values)
+    wanted = select(C.command_id).where(C.command_id.in_(_SENDING), C.state.not_in(sorted(TERMINAL)), has_values)
     return sorted(conn.scalars(wanted))

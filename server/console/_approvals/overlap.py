@@ -2,28 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
 
-from execution.core._calls.all_changes import unpack
+from execution.core._calls.all_changes import unpack_keys
+from execution.store._approvals.signed_results import results_of_pending
+from execution.store.connection import Connection
 from execution.views._change_lists import signed_changes
 from server._approvals import approvals
 from server._approvals.all_changes import signed_results
-from server.exits import CommandFailed
 from server.installation import Installation
+
+READ_TOGETHER: Final = 50
+"""How many earlier requests are in memory at once. Each may list a megabyte of changes."""
 
 
 async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: Sequence[str]) -> list[str]:
     """Return the first of the earlier commands that may conflict. Calls that list all their objects must share one."""
-    own = _objects(shown)
+    own = _objects(signed_results(shown))
     if own is None:
         return list(earlier[:1])
-    for command_id in earlier:
-        with suppress(CommandFailed):  # someone has just decided it
-            other = _objects(await approvals.load_pending_approval(at, command_id))
-            if other is None or not own.isdisjoint(other):
-                return [command_id]
+    for start in range(0, len(earlier), READ_TOGETHER):
+        command_ids = earlier[start : start + READ_TOGETHER]
+        if conflicting := await at.store.read(partial(_first_conflict, own, command_ids)):
+            return [conflicting]
     return []
+
+
+def _first_conflict(own: set[str], command_ids: Sequence[str], conn: Connection) -> str | None:
+    for command_id, results in results_of_pending(conn, command_ids):
+        other = _objects(results)
+        if other is None or not own.isdisjoint(other):
+            return command_id
+    return None
 
 
 def earlier_conflicts(listed: Sequence[approvals.RequestScreen]) -> dict[str, str]:
@@ -32,15 +44,15 @@ def earlier_conflicts(listed: Sequence[approvals.RequestScreen]) -> dict[str, st
     conflicts = {}
     for shown in listed:
         root = shown.saga.root
-        objects = [(root.object_kind, root.site, key) for key in sorted(_objects(shown) or ())]
+        keys = _objects(signed_results(shown)) or ()
+        objects = [(root.object_kind, root.site, key) for key in sorted(keys)]
         if shared := [each for each in objects if each in titles]:
             conflicts[root.command_id] = titles[shared[0]]
         titles |= dict.fromkeys(objects, shown.title)
     return conflicts
 
 
-def _objects(shown: approvals.RequestScreen) -> set[str] | None:
+def _objects(results: Sequence[Mapping[str, Any]]) -> set[str] | None:
     """Return the keys of all the objects that a call changes, or None if it does not give them."""
-    results = signed_results(shown)
-    changes = unpack(results) or signed_changes(results).changes
-    return {change.key for change in changes} if all(change.key for change in changes) else None
+    keys = unpack_keys(results) or {change.key for change in signed_changes(results).changes}
+    return keys if all(keys) else None

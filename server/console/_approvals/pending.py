@@ -18,10 +18,9 @@ from execution.store._approvals.pending import ReviewItem
 from execution.store._approvals.readiness import stuck_jobs
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
-from execution.store._commands.registry import RootFilter
 from execution.store._fleet import workers
 from execution.store.connection import Connection
-from server._permissions.approving import possible_approvers
+from server._permissions.approving import approvable_by
 from server._permissions.operators import approvers_for
 from server.configuration.roles import OperatorVerb
 from server.console._approvals.emergency import ListedEmergency, list_emergencies
@@ -34,7 +33,6 @@ OVERDUE_MS: Final = 60_000
 FAILURES_SHOWN_MS: Final = 86_400_000
 DROPPED_SHOWN_MS: Final = 14 * 86_400_000
 """A change that failed while nobody was watching stays listed until after a holiday."""
-_STOPPED: Final = frozenset({Blocker.HELD, Blocker.AWAITING_AUTHORIZATION, Blocker.FINDING_OPEN})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,10 +106,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         listed.update(fresh)
         return fresh
 
-    blocked, _ = registry.page_of_roots(
-        conn, RootFilter(tenant=at.tenant, blocked=True, unfinished=True), limit=LISTED_MAX
-    )
-    stopped = [root for root in reversed(blocked) if root.blocked_by & _STOPPED and not root.human_review_required]
+    stopped = [root for root in attention.stopped_roots(conn, at.tenant, LISTED_MAX) if not root.human_review_required]
     overdue = registry.due_roots(conn, now_ms - OVERDUE_MS, LISTED_MAX, at.catalog.known_definitions)
     if overdue and workers.is_any_at_work(conn, now_ms):
         # A busy worker explains a short wait. It may also lack the command's system, and then never takes it.
@@ -169,10 +164,8 @@ def _approvable(visit: OperatorRequest, conn: Connection, waiting: list[WaitingR
     examples: dict[tuple[str, ...], str] = {}
     for each in waiting:
         examples.setdefault(_kind_of(each), each.command_id)
-    sagas = read_each(conn, examples.values(), registry.load_saga)
-    allowed = {
-        kind for kind, saga in zip(examples, sagas, strict=True) if visit.operator in possible_approvers(settings, saga)
-    }
+    approvable = approvable_by(settings, visit.operator, _find_each(conn, list(examples.values())))
+    allowed = {kind for kind, command_id in examples.items() if command_id in approvable}
     return [each for each in waiting if _kind_of(each) in allowed and name not in (each.decided_by or "").split()]
 
 

@@ -1,7 +1,4 @@
-"""A home with a database, a wrapped server and a site, whose inbox can be filled with proposals of every kind.
-
-The benchmarks also run this on the last release, so it uses nothing that is newer.
-"""
+"""A home with a database, a wrapped server and a site, whose inbox can be filled with proposals of every kind."""
 
 import contextlib
 import itertools
@@ -22,6 +19,7 @@ from tests.support.desk import furnish
 from tests.testbeds.tools_mcp import Upstream, tool
 
 CUSTOMERS = 200
+KINDS = ("SQL", "wrapped calls", "articles", "plans")
 LIMITED_APPROVER = "pat"
 _STRING = {"type": "string"}
 _TOKEN = ("--operator", "olivia", "--intent", "publish", "--uses", "500", "--open", "200", "--allow-rules")
@@ -60,10 +58,20 @@ class BusyHome:
         added = await self.desk.asks(*words)
         assert added.code == 0, added.stdout
 
-    async def propose_ticket(self, agent, number):
-        """Credit one of 20 customers under a request ID."""
-        status = await agent.propose("shop_sql", _credit(1 + number % 20, 1 + number), request_id=f"ticket-{number}")
+    async def propose(self, agent, kind, number, target):
+        """Add one proposal of a kind in KINDS, and return its ID. Those with one `target` change the same object."""
+        note = {"path": f"{target}.md", "content": f"Call back {number} times."}
+        if kind == "SQL":
+            status = await agent.propose("shop_sql", _credit(target, number), request_id=f"ticket-{number}")
+        elif kind == "wrapped calls":
+            status = await agent.propose("files_write_file", note)
+        elif kind == "plans":
+            status = await agent.plan(call("shop_sql", **_credit(target, number)), call("files_write_file", **note))
+        else:
+            article = {"site": "blog", "article_id": f"a{target}", "title": f"News {target}", "content": "Beans."}
+            status = await agent.settled(await agent.send("propose_publish", {**article, "version": 1}))
         assert status["state"] == "AWAITING_APPROVAL", status
+        return status["command_id"]
 
     async def propose_one_of_each(self, agent):
         """Add five proposals, and a call that went wrong. It needs the rule."""
