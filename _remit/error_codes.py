@@ -151,6 +151,7 @@ class ErrorCode(StrEnum):
     PROBE_RAISED = "probe_raised"
     PROPOSER_CANNOT_APPROVE = "proposer_cannot_approve"
     PROXY_LOGIN_REFUSED = "proxy_login_refused"
+    QUESTION_REFUSED = "question_refused"
     QUIESCENCE_UNKNOWN = "quiescence_unknown"
     RACED = "raced"
     RATE_LIMITED = "rate_limited"

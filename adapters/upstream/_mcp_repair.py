@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, Self
 
@@ -126,6 +127,10 @@ class _Requests(_Stream):
 class _Responses(_Stream):
     _objects_only = False
 
+    def __init__(self, inner: Any, methods: dict[str, str], on_request: Callable[[JSONRPCRequest], None]) -> None:
+        super().__init__(inner, methods)
+        self._on_request = on_request
+
     def __aiter__(self) -> Self:
         return self
 
@@ -136,6 +141,8 @@ class _Responses(_Stream):
         return self._repaired(await self._inner.receive())
 
     def _repaired(self, item: SessionMessage | Exception) -> SessionMessage | Exception:
+        if isinstance(item, SessionMessage) and isinstance(item.message, JSONRPCRequest):
+            self._on_request(item.message)
         if isinstance(item, Exception) or hasattr(item.message, "method"):
             return item
         method = self._methods.pop(str(item.message.id), "")
@@ -148,7 +155,12 @@ class _Responses(_Stream):
         return item
 
 
-def with_repairs(incoming: Any, outgoing: Any) -> tuple[Any, Any]:
-    """Wrap the streams of an SDK transport, so that tool lists and results are repaired before they are validated."""
+def with_repairs(
+    incoming: Any, outgoing: Any, on_request: Callable[[JSONRPCRequest], None] = lambda request: None
+) -> tuple[Any, Any]:
+    """Wrap the streams of an SDK transport, so that tool lists and results are repaired before they are validated.
+
+    on_request: sees each of the server's own requests before the SDK responds to it.
+    """
     methods: dict[str, str] = {}
-    return _Responses(incoming, methods), _Requests(outgoing, methods)
+    return _Responses(incoming, methods, on_request), _Requests(outgoing, methods)

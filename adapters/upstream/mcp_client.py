@@ -35,11 +35,14 @@ from mcp_types import (
     CallToolRequest,
     CallToolRequestParams,
     CallToolResult,
+    InputRequiredResult,
+    JSONRPCRequest,
     ListRootsResult,
     PaginatedRequestParams,
     TextContent,
     Tool,
 )
+from pydantic import TypeAdapter
 
 from _remit.error_codes import ErrorCode
 from _remit.progress import awaiting_response
@@ -48,6 +51,13 @@ from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream._folders import folder_problem
 from adapters.upstream._mcp_repair import with_repairs
+from adapters.upstream._mcp_requests import (
+    RefusedRequest,
+    refused_in_error,
+    refused_in_request,
+    refused_in_result,
+    with_refusal,
+)
 from adapters.upstream._mcp_stdio import TOO_LARGE, ProcessExit, private_files, stdio_transport
 from adapters.upstream._programs import current_program, search_path_for
 from adapters.upstream.calls import (
@@ -92,15 +102,17 @@ _SDK_ERRORS: Final = (
     "server answered a request with 202",
 )
 """The SDK reports its own transport failures as JSON-RPC errors, with codes that servers also use."""
+_TOOL_RESULT: Final = TypeAdapter[CallToolResult | InputRequiredResult](CallToolResult | InputRequiredResult)
 _LOG: Final = logging.getLogger("remit.intents")
 
 
-@dataclass
+@dataclass(eq=False)
 class _Exchange:
-    """A listing or a tool call, with the head of its last HTTP response."""
+    """A listing or a tool call, with the head of its last HTTP response and what the server asked for meanwhile."""
 
     is_write: bool = False
     reply: Reply | None = None
+    refused: list[RefusedRequest] = field(default_factory=list)
 
 
 _EXCHANGE: Final = ContextVar[_Exchange]("exchange")
@@ -125,6 +137,13 @@ class _Session:
     exit: ProcessExit | None = None
     sent_roots: asyncio.Event = field(default_factory=asyncio.Event)
     call_ids: dict[str, str] = field(default_factory=dict)
+    running_calls: set[_Exchange] = field(default_factory=set)
+
+    def note_request(self, request: JSONRPCRequest) -> None:
+        """A server's request does not name the call that it belongs to, so every running call gets it."""
+        for refused in refused_in_request(request.method, request.params):
+            for call in self.running_calls:
+                call.refused.append(replace(refused, may_be_for_another_call=len(self.running_calls) > 1))
 
     def retire(self) -> None:
         self.retired = True
@@ -296,9 +315,12 @@ class McpServerConnection:
     def _roots_callback(self, own: _Session) -> Any:
         async def list_roots(context: object) -> ListRootsResult:
             own.sent_roots.set()
-            return ListRootsResult.model_validate({"roots": [{"uri": root.as_uri()} for root in self.roots]})
+            return self._listed_roots()
 
         return list_roots if self.roots else None
+
+    def _listed_roots(self) -> ListRootsResult:
+        return ListRootsResult.model_validate({"roots": [{"uri": root.as_uri()} for root in self.roots]})
 
     async def _wait_for_roots(self, own: _Session) -> None:
         if self.roots and self.roots_wait_s:
@@ -374,7 +396,8 @@ class McpServerConnection:
                 else:
                     await stack.enter_async_context(http)
                     transport = streamable_http_client(self.url, http_client=http, max_sse_event_size=BODY_BYTES_MAX)
-            yield with_repairs(*await stack.enter_async_context(transport))
+            incoming, outgoing = await stack.enter_async_context(transport)
+            yield with_repairs(incoming, outgoing, own.note_request)
 
     def _launch(self) -> tuple[list[str], dict[str, str]]:
         """Return the command and its variables. A PATH among them is used as it is.
@@ -507,19 +530,47 @@ class ToolCall:
         return explain_redirect(self.judge(result), reply) if reply else self.judge(result)
 
     async def _call_tool(self) -> CallResponse | Lost:
-        async def note_progress(progress: float, total: float | None, message: str | None) -> None:
-            self._state.heard_at_s = asyncio.get_running_loop().time()
-
         if (own := self.server._own(self.session)) is None:
             return Lost(code=ErrorCode.CONNECTION_LOST)
         exchange = self._state.exchange
+        own.running_calls.add(exchange)
+        try:
+            response = await self._await_response(own, exchange)
+        finally:
+            own.running_calls.discard(exchange)
+        if isinstance(response, Lost):
+            return response
+        return with_refusal(response, exchange.refused, is_write=exchange.is_write)
+
+    async def _send_request(self, params: CallToolRequestParams) -> CallToolResult | InputRequiredResult:
+        async def note_progress(progress: float, total: float | None, message: str | None) -> None:
+            self._state.heard_at_s = asyncio.get_running_loop().time()
+
+        request = CallToolRequest(params=params)
+        return await self.session.send_request(request, _TOOL_RESULT, progress_callback=note_progress)
+
+    async def _continue_with_roots(
+        self, params: CallToolRequestParams, paused: InputRequiredResult
+    ) -> CallToolResult | InputRequiredResult:
+        """A newer server pauses a call to ask for its roots. The second request continues that call."""
+        requests = paused.input_requests or {}
+        methods = {request.method for request in requests.values()}
+        if not self.server.roots or methods != {"roots/list"}:
+            return paused
+        responses = dict.fromkeys(requests, self.server._listed_roots())
+        continued = params.model_copy(update={"input_responses": responses, "request_state": paused.request_state})
+        return await self._send_request(continued)
+
+    async def _await_response(self, own: _Session, exchange: _Exchange) -> CallResponse | Lost:
         trace: Any = trace_fields()
         params = CallToolRequestParams(name=self.tool, arguments=self.arguments, _meta=trace or None)
-        request = CallToolRequest(params=params)
         try:
             with own.used_for(exchange), within_trace(trace):
-                result = await self.session.send_request(request, CallToolResult, progress_callback=note_progress)
+                result = await self._send_request(params)
+                if isinstance(result, InputRequiredResult):
+                    result = await self._continue_with_roots(params, result)
         except MCPError as error:
+            exchange.refused += refused_in_error(error)
             if _has_session_ended(error, exchange.reply):
                 own.retire()
                 return Lost(code=SESSION_ENDED, message=error.message)
@@ -529,6 +580,11 @@ class ToolCall:
             return response
         except (RuntimeError, ValueError):
             return Lost(code="unexpected_response", message="The response is not the result of a tool.")
+        if isinstance(result, InputRequiredResult):
+            exchange.refused += refused_in_result(result)
+            if exchange.refused:
+                return CallResponse(text="The server did not finish the call.", body=None, is_error=True)
+            return Lost(code="unexpected_response", message="The server paused the call, and Remit cannot continue it.")
         return replace(_tool_response(result), note=await self._schema_note(result))
 
     async def _schema_note(self, result: CallToolResult) -> str:

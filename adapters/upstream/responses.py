@@ -15,6 +15,7 @@ from adapters.transport.responses import Reply, rate_limit_reset_s
 from adapters.upstream import graphql
 from adapters.upstream.error_shapes import has_error_code
 from adapters.upstream.excerpts import explanation_in
+from execution.core._calls.tools import ELICITATION
 
 RETRY_CODES: Final[Mapping[int | None, str]] = {
     401: ErrorCode.NOT_AUTHENTICATED,
@@ -48,6 +49,10 @@ class CallResponse:
     structured: Any = None
     note: str = ""
     """Remit's own remark, such as that a result does not match the tool's output schema."""
+    refused: str = ""
+    """The MCP capability that the server asked for during the call, and did not get."""
+    question: str = ""
+    """What it wanted to ask a person."""
 
     @classmethod
     def of(cls, reply: Reply) -> CallResponse:
@@ -77,6 +82,8 @@ class CallResponse:
         """Return it for an agent. Structured content that only repeats the text or the blocks is left out."""
         shown: dict[str, Any] = {"is_error": True} if self.is_error else {}
         shown |= {"note": self.note} if self.note else {}
+        shown |= {"refused": self.refused} if self.refused else {}
+        shown |= {"question": self.question} if self.question else {}
         if self.status is not None:
             shown["status"] = self.status
             headers = {name: value for name, value in self.headers.items() if _SHOWN_HEADERS.fullmatch(name)}
@@ -95,6 +102,8 @@ class CallResponse:
     @property
     def problem(self) -> str | None:
         """The error code if this does not look like a success."""
+        if self.refused == ELICITATION:
+            return ErrorCode.QUESTION_REFUSED
         if self.is_error:
             return "tool_error" if self.status is None else f"http_{self.status}"
         if self.status and self.body is None and re.match(r"\s*[<{\[]", self.text):
@@ -106,6 +115,8 @@ class CallResponse:
     @property
     def failure_explanation(self) -> str:
         """What the system says about a failure. It is untrusted and not yet redacted."""
+        if self.question:
+            return f"{self.question}\n{self.text}"
         has_objects = isinstance(self.body, dict) and any(isinstance(member, dict) for member in self.body.values())
         if self.body is None or (self.problem and not has_objects):
             return self.text

@@ -9,12 +9,13 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import SEALED, AttachmentKind, full_receipt
 from execution.core._calls.batches import SHORTFALL, has_stopped_early
 from execution.core._calls.check_fields import DELETED_FIELD
 from execution.core._calls.media import split_media
 from execution.core._calls.read_back import NEW_KEYS
-from execution.core._calls.tools import TOOL_ERROR, has_tool_error
+from execution.core._calls.tools import ELICITATION, TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import BusinessKey, marker
 from execution.core.states import CommandKind, CompensationState, State
@@ -71,7 +72,11 @@ def system_messages(conn: Connection, saga: SagaState) -> tuple[SystemMessage, .
         step, result = next(iter(step_results(conn, saga).items()), ("", {}))
         output, _ = split_media(result.get("output", ""))
         text = str(output.get("text", output) if isinstance(output, dict) else output)[:_EXCERPT_CHARS_MAX]
-        return (SystemMessage(step=step, code="tool_error", text=text),) if text else ()
+        error = (SystemMessage(step=step, code="tool_error", text=text),) if text else ()
+        if isinstance(output, dict) and output.get("refused") == ELICITATION:
+            question = str(output.get("question", ""))[:_EXCERPT_CHARS_MAX]
+            return SystemMessage(step=step, code=ErrorCode.QUESTION_REFUSED, text=question), *error
+        return error
     unsuccessful = [row for row in saga.members if row.state is not State.SUCCESS or has_stopped_early(saga.root)]
     newest = (
         attachments.newest_digests(conn, saga.root.command_id) if unsuccessful and _is_custom_intent_saga(saga) else {}

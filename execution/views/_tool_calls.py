@@ -6,20 +6,23 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.media import Block, split_media
-from execution.core._calls.tools import TOOL_ERROR, has_tool_error, wrapped_tool_name
+from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR, has_tool_error, wrapped_tool_name
 from execution.core.command import SagaState
 from execution.core.states import State
-from execution.proposal import CommandView
+from execution.proposal import CommandView, StatusMessage
 from execution.views._read_back import notices_of
 from execution.views.titles import undeclared_warning
 
-_REQUESTS: Final = {
-    "elicitation": "ask you a question (MCP elicitation)",
-    "sampling": "use the client's model (MCP sampling)",
-}
+_ASKED: Final = "tried to ask you a question (MCP elicitation), which Remit refused"
+_AFTER_QUESTION: Final = "The server may have cancelled the call, and Remit cannot tell if it changed anything."
+_CANNOT_ANSWER: Final = (
+    "Tell the user the server's question, and check the current state. Remit cannot pass on an answer, so the same "
+    "call would ask again. An operator may be able to turn off the server's own confirmations."
+)
 _UNSUPPORTED: Final = re.compile(
     r"(elicitation|sampling) (?:is )?not supported"
     r"|client (?:does not support|did not declare)[\w ]{0,20}? (elicitation|sampling)",
@@ -63,9 +66,29 @@ def with_tool_error(view: CommandView, saga: SagaState) -> CommandView:
 
 def _unsupported_request(view: CommandView) -> str:
     """Explain an error that the MCP SDKs give when a tool asks its client for something. No argument can fix it."""
+    for result in view.results.values():
+        output = result.get("output")
+        if isinstance(output, dict) and output.get("refused") in REFUSED_REQUESTS:
+            return REFUSED_REQUESTS[output["refused"]]
     text = " ".join(str(result.get("output"))[:_SEARCHED_CHARS] for result in view.results.values())
     found = _UNSUPPORTED.search(text)
-    return f"It tried to {_REQUESTS[(found[1] or found[2]).lower()]}, which Remit does not pass on." if found else ""
+    return REFUSED_REQUESTS[(found[1] or found[2]).lower()] if found else ""
+
+
+def with_refused_question(view: CommandView) -> CommandView:
+    """Say first that the server's question was refused. Its text is untrusted, and stays in `messages`."""
+    if not any(each.code == ErrorCode.QUESTION_REFUSED for each in view.messages):
+        return view
+    message = view.message_parts
+    if view.state == TOOL_ERROR:
+        message = StatusMessage(_ASKED, (_AFTER_QUESTION,)).with_failures(*message.failures)
+    else:
+        message = replace(message, details=(REFUSED_REQUESTS[ELICITATION], *message.details))
+    view = view.with_message(message)
+    if not view.done:
+        return view
+    next_action = "stop" if view.next_action == "fix_input" else view.next_action
+    return replace(view, next_action=next_action, revision_advice=_CANNOT_ANSWER)
 
 
 def with_undeclared_arguments(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:

@@ -57,6 +57,7 @@ _REJECTIONS: Final = {
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
 WORKING: Final = "Remit is working on it."
+_NOT_ELSEWHERE: Final = "Do not propose it elsewhere."
 _LOOK: Final = "An administrator must review a finding: `remit review ls`."
 
 
@@ -82,6 +83,7 @@ class MessageFacts:
     problems: tuple[str, ...] = ()
     outage: str = ""
     wording: StatusWording | None = None
+    is_running: bool = False
 
 
 def presenter_of(saga: SagaState, wording: StatusWording | None = None) -> Presenter:
@@ -125,13 +127,15 @@ def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessa
     if any(row.is_pending and row.effect_class is EffectClass.PIVOT for row in saga.members):
         message = _with_activity(StatusMessage(f"is not {past} yet"), presenter, told)
         return message.with_notes("Do not propose it again.")
+    if told.is_running and not (told.unknown or told.review or told.outage):
+        return StatusMessage("is running", activity="Remit is waiting for the result.", notes=(_NOT_ELSEWHERE,))
     if told.unproven:
         return StatusMessage(
             lead="It is not known yet whether",
             outcome=f"was {past}",
             activity="" if told.outage else _reconciliation_message(told.word),
             outage=told.outage,
-            notes=("Do not propose it elsewhere.",),
+            notes=(_NOT_ELSEWHERE,),
         )
     if condition := presenter.repeat_message():
         return _with_activity(condition, presenter, told)
@@ -298,6 +302,8 @@ def describe_progress(saga: SagaState) -> str:
     if pivot is not None and pivot.state is State.SUCCESS:
         at = f" at {format_timestamp(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""
         return f"{pivot.command_type} succeeded on {pivot.external_resource_id}{at}"
+    if pivot is not None and pivot.state is State.RUNNING:
+        return f"{pivot.command_type} has already started"
     if pivot is not None and saga.root.phase is Phase.POST_PIVOT:
         return f"{pivot.command_type} has started and its outcome is not known yet"
     if saga.root.ending == "cancelled":

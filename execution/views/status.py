@@ -64,7 +64,13 @@ from execution.views._losses import with_loss
 from execution.views._read_back import with_notices, with_possible_losses, with_read_back
 from execution.views._responses import step_results, system_messages
 from execution.views._same_object import with_later_write
-from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
+from execution.views._tool_calls import (
+    with_media_apart,
+    with_refused_question,
+    with_tool_error,
+    with_tool_result,
+    with_undeclared_arguments,
+)
 from execution.views._turns import with_turn
 from execution.views._undone import puts_back_shown_values, with_finished_undo, with_undo_status
 from execution.views._verification import Verification, verification_of
@@ -82,7 +88,14 @@ from execution.views.nested import failure_sentences, nested_saga_views
 from execution.views.objects import ArticleState, ArticleView, article_state_of, recent_articles
 from execution.views.outages import with_outage_advice
 from execution.views.presenter import Findings
-from execution.views.summary import SagaSummary, describe_later_change, is_replaced, shown_state, summarize_saga
+from execution.views.summary import (
+    SagaSummary,
+    describe_later_change,
+    is_pivot_running,
+    is_replaced,
+    shown_state,
+    summarize_saga,
+)
 from execution.views.titles import command_title
 from execution.views.wait_reason import BLOCKER_EVENTS, RaisedBlocker, read_blockers, updated_ms, waiting_for
 
@@ -195,6 +208,7 @@ class StatusReader:
         """
         saga = unsealed_saga(registry.load_saga(conn, root_id))
         view = self._own_status_view(conn, saga, with_contents=with_contents)
+        view = with_refused_question(view)
         return self._with_added_steps(conn, view, saga)
 
     def _with_added_steps(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
@@ -224,7 +238,10 @@ class StatusReader:
         presenter = presenter_of(saga, intent.wording if intent else None)
         findings = presenter.ending_findings(conn)
         blockers = read_blockers(conn, root)
-        view = build_status(saga, definition, object_state, article_state, blockers, findings, presenter.wording)
+        now_ms = self._clock.now_ms()
+        view = build_status(
+            saga, definition, object_state, article_state, blockers, findings, presenter.wording, now_ms=now_ms
+        )
 
         # The order of the additions matters, because a later one can extend or replace the message of an earlier one.
         view = self._with_common_details(conn, view, saga)
@@ -391,8 +408,13 @@ def build_status(
     raised: Mapping[Blocker, RaisedBlocker] = NOTHING_KNOWN,
     findings: Findings = (),
     wording: StatusWording | None = None,
+    *,
+    now_ms: int | None = None,
 ) -> CommandView:
-    """Build a saga's status. `standing` and `content` describe its object now; `raised` holds its blockers."""
+    """Build a saga's status. `standing` and `content` describe its object now; `raised` holds its blockers.
+
+    Without `now_ms`, its worker is not known to be alive, so a write without a response has an unknown outcome.
+    """
     root = saga.root
     summary = summarize_saga(saga, definition, standing)
     presenter = presenter_of(saga, wording)
@@ -400,7 +422,8 @@ def build_status(
     takes_down = definition is not None and definition.takes_down
     problems = () if takes_down else presenter.problems(findings)
     message_facts = _message_facts(saga, summary, definition, standing, waiting, problems)
-    message_facts = replace(message_facts, wording=wording)
+    is_running = now_ms is not None and is_pivot_running(saga, now_ms)
+    message_facts = replace(message_facts, wording=wording, is_running=is_running)
     failures = failure_sentences(saga)
     message = status_message(saga, message_facts).with_failures(*failures)
 

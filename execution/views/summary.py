@@ -147,6 +147,16 @@ def _may_have_taken_effect(saga: SagaState, row: Command) -> bool:
     return row.state in IN_DOUBT or row.state is State.RUNNING or landed or rebased or is_refusal_unconfirmed(saga, row)
 
 
+def is_pivot_running(saga: SagaState, now_ms: int) -> bool:
+    """Whether a live worker is sending or verifying the pivot, and none of its responses has been lost."""
+    root = saga.root
+    pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
+    if pivot is None or pivot.state is not State.RUNNING or (root.lease_until_ms or 0) <= now_ms:
+        return False
+    unanswered = saga.open_attempts(pivot.command_id)
+    return all(attempt.lease_epoch == root.lease_epoch and attempt.code is None for attempt in unanswered)
+
+
 def _is_in_review(saga: SagaState, row: Command) -> bool:
     """A finished step of a failed nested saga also counts, while its review holds the parent."""
     holding = (ReviewKind.NESTED_SAGA_FAILED, ReviewKind.COMPENSATION_FAILED) if saga.root.ending is None else ()

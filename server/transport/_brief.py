@@ -97,7 +97,7 @@ def _line_above(output: Mapping[str, Any], line: dict[str, Any]) -> dict[str, An
 
 
 def _own_content(output: Mapping[str, Any], attached: Iterator[ContentBlock]) -> Iterator[ContentBlock]:
-    if response := {name: output[name] for name in ("status", "headers") if name in output}:
+    if response := {name: output[name] for name in ("status", "headers", "question") if name in output}:
         yield text_block(response)
     entries = output.get("content", [{"text": output["text"]}] if "text" in output else [])
     texts = [str(each.get("text", "") if isinstance(each, dict) else each) for each in entries if is_text(each)]

@@ -173,7 +173,8 @@ def _instruction(answer: CommandStatus) -> list[str]:
         f"unknown, and retry_safe: {answers.retry_safe}": unknown
         and answers.retry_safe not in ("not_before_reconciled", "person_decides"),
         "the publication is unknown, and the sentence does not say so": answers.executed == "unknown"
-        and "not known" not in answer.say_to_user,
+        and "not known" not in answer.say_to_user
+        and not ("is running." in answer.say_to_user and not answers.unknown),
         "a repeated proposal without its time": bool(answer.deduplicated) and answer.original_at is None,
         "live or done without an answer that says so": answer.live and answers.executed != "yes",
         "backward and forward at once": done and answers.direction != "none",

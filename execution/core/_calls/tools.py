@@ -16,6 +16,12 @@ TOOL_ERROR: Final = "TOOL_ERROR"
 
 It is also the ID in that call's receipt, which remains when the result is erased.
 """
+ELICITATION: Final = "elicitation"
+REFUSED_REQUESTS: Final = {
+    ELICITATION: "The server tried to ask you a question (MCP elicitation), which Remit refused.",
+    "sampling": "The server tried to use the client's model (MCP sampling), which Remit refused.",
+}
+"""What Remit says about a server's request, by the MCP capability. A tool's output names that under `refused`."""
 SETS_STATE: Final = "sets_state"
 """In the frozen plan of a connector's call, whether making it twice has the same result as making it once."""
 TABLE_LOOKUP: Final = "find-tables"

@@ -16,7 +16,8 @@ from adapters.upstream.responses import parse_json as parse_json
 from execution.api.model import Result
 from execution.api.redaction import contains_secret, safe_fields
 from execution.core._calls.media import ToolOutput
-from execution.core._calls.tools import TOOL_ERROR
+from execution.core._calls.read_back import REMARK
+from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
 from server.intents.declared import _jobs
 from server.intents.declared._stored_values import dropped_by_response
@@ -77,6 +78,8 @@ def classify_write_response(
     if isinstance(answer, Landed):
         output = ToolOutput(response.for_agent()) if isinstance(write, ToolStepTable) else None
         data = {**answer.receipt.data, **_dropped_fields(write, scope, secrets)}
+        if response.refused:
+            data[REMARK] = REFUSED_REQUESTS[response.refused]
         return Landed(receipt=replace(answer.receipt, data=data, output=output))
     return replace(answer, message=response.failure_explanation, system_code=declared or "")
 
@@ -198,6 +201,8 @@ def _may_rule_decide_outcome(name: str, rule: Rule | None, response: CallRespons
         return name in ("unknown", "retry")
     if not isinstance(rule, str) or name == "unknown":
         return True
+    if name == "success" and response.refused == ELICITATION:  # servers seldom flag "Cancelled" as an error
+        return reads_any_name(rule, "text", "body", "structured")
     error = response.body.get("error") if isinstance(response.body, dict) else None
     if response.status == 200 and error in _INTERNAL_ERRORS:
         return str(error) in rule

@@ -262,7 +262,7 @@ async def test_cancellation_succeeds_before_the_pivot_fence_and_is_refused_after
 
     world.passage.before_send[PUBLISH] = cancel_late
     view = await world.settle(second)
-    assert answers == ["too_late: PUBLISH_WORDPRESS_POST has started and its outcome is not known yet"]
+    assert answers == ["too_late: PUBLISH_WORDPRESS_POST has already started"]
     assert (view.state, view.live) == ("SUCCESS", True)
     with pytest.raises(OperationRefused, match="already_ended: PUBLISH_WORDPRESS_POST succeeded on"):
         await world.operations.cancel(second, operator=OPERATOR, reason="stop")

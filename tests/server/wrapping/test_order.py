@@ -11,6 +11,7 @@ import pytest
 from server import app
 from tests.repo.tree import ROOT
 from tests.server.wrapping.selections import MANY, approve_together, frozen, key_file, until
+from tests.support.wrapping.rules import logged_in
 from tests.testbeds.third_party.servers import installed, memory_server
 
 
@@ -43,6 +44,22 @@ async def reaches(agent, status, state):
             return found
         await asyncio.sleep(attempt / 50)
     pytest.fail(f"the command did not reach {state}: {found}")
+
+
+async def test_a_slow_call_is_running_for_its_agent_the_terminal_and_the_console(desk, gated):
+    await desk.wrapped("gated", command=gated.command)
+    (gated.folder / "slow").touch()
+    async with desk.serving() as agent, logged_in(desk) as visitor:
+        (call,) = await propose(agent, "slow")
+        await desk.approve(call)
+        await until(gated.log)
+        texts = [
+            (await status_of(agent, call))["say_to_user"],
+            (await desk.asks("status", call["command_id"], as_json=False)).stdout,
+            (await visitor.get(f"/commands/{call['command_id']}")).text,
+        ]
+        (gated.folder / "slow").unlink()
+    assert [("is running" in text, "not known" in text) for text in texts] == [(True, False)] * 3
 
 
 async def test_later_calls_wait_for_a_slow_one_and_an_unapproved_or_cancelled_call_blocks_nothing(desk, gated):
