@@ -22,7 +22,8 @@ from server.configuration.validation import RESERVED_INTENTS
 from server.exits import CommandFailed
 from server.wrapping import _mcp_source
 from server.wrapping._client_entry import ClientServer
-from server.wrapping._client_roots import with_roots
+from server.wrapping._client_losses import loss_notes
+from server.wrapping._client_roots import NO_ROOT, with_roots
 from server.wrapping._directory import own_directory, separate_directory
 from server.wrapping._environment import looks_secret
 from server.wrapping._install import check_home_is_private
@@ -81,6 +82,8 @@ def source_from_client(
     connection = server.connection
     if connection.url:
         source = _hosted_source(name, server, network)
+        if server.root:
+            source = replace(source, notes=[NO_ROOT, *source.notes])
     else:
         with chdir(connection.directory or Path.cwd()):
             if not trust_folder:
@@ -94,12 +97,14 @@ def source_from_client(
                 None if trust_folder else choose_directory(home, name),
                 secret_values=secrets_of(server),
                 hidden=home,
+                is_moved=True,
                 roots=[server.root] if server.root else [],
             )
             if server.root:
                 source = with_roots(source, connection.command, server.root, None if trust_folder else home)
     timeout_s = min(max(server.timeout_s or 0, source.system["timeout_s"]), TIMEOUT_S_MAX)
-    return replace(source, system={**source.system, "timeout_s": timeout_s})
+    source = replace(source, system={**source.system, "timeout_s": timeout_s})
+    return replace(source, notes=[*source.notes, *loss_notes(name, server, source)])
 
 
 def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) -> ToolSource:

@@ -57,7 +57,10 @@ _ELSEWHERE: Final = (
     "It ran in a separate folder, because the current one contains Remit's home. If it needs the current folder, "
     "choose a home outside it with --home DIR. If no tool can reach the home's files, add --trust-folder instead."
 )
-_NO_REQUESTS: Final = "A tool that asks the user a question (elicitation) or needs a model (sampling) will fail."
+_NO_REQUESTS: Final = (
+    "Remit refuses a server's questions to you (elicitation) and its requests for a model (sampling). Such a tool may "
+    "fail, do nothing, or go on without asking. Agents do not get its progress or log messages."
+)
 
 
 def source_from_command(
@@ -69,11 +72,13 @@ def source_from_command(
     secret_values: Collection[str] = (),
     hidden: Path | None = None,
     roots: Sequence[Path] = (),
+    is_moved: bool = False,
 ) -> ToolSource:
     """Start a server as workers will: in `directory`, or else in the current folder. Raises CommandFailed.
 
     `secret_values` are saved as secrets, also among the arguments. `hidden` is the home, to hide it from the server.
     `roots` are offered only now, to learn whether the server asks for them.
+    `is_moved`: it comes from a client, and the caller says how its folder differs from the one that it had there.
     """
     if re.match(r"\w+://", command[0]):
         raise usage_error("A URL is not a command.", "Pass it with --url.")
@@ -110,15 +115,17 @@ def source_from_command(
     system |= {"env": variables} if variables else {}
     notes = [*listed.notes, *_variable_notes(list(plain), [*values, *in_arguments]), *about_home]
     notes += map(AdviceNote, known.notes)
-    notes += [_directory_note(directory, hidden)] if directory else []
+    if directory:
+        about_directory = _directory_note(directory, hidden)
+        notes.append(RoutineNote(about_directory) if is_moved else about_directory)
     secrets = {secret_key(name): value for name, value in values.items()} | in_arguments | dict(known.secrets)
     return replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
 
 
-def _directory_note(directory: Path, home: Path | None) -> RoutineNote:
+def _directory_note(directory: Path, home: Path | None) -> str:
     if home and (isolated_home(home) or not separate_directory(home, directory.name)):
-        return RoutineNote(f"The server runs in {directory}.")
-    return RoutineNote(f"The server runs in {directory}, because the current folder contains Remit's home.")
+        return f"The server runs in {directory}."
+    return f"The server runs in {directory}, because the current folder contains Remit's home."
 
 
 def _interpreter_folders(words: Sequence[str]) -> list[str]:
@@ -255,7 +262,7 @@ async def _describe_server(session: ClientSession, tools: Sequence[Tool]) -> Too
         system={},
         tools=list(map(_source_tool, tools)),
         instructions=session.instructions or "",
-        notes=[*left_out, RoutineNote(_NO_REQUESTS)],
+        notes=[*left_out, _NO_REQUESTS],
     )
 
 

@@ -46,6 +46,7 @@ _CONNECTION_KEYS: Final = (
     "label",
     "search_path",
     "roots",
+    "wait_for_roots",
     "url",
     "bearer",
     "basic",

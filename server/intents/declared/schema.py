@@ -282,6 +282,10 @@ class SystemTable(WriteDefaultsTable):
     """Folders that come first in the server's `PATH`, unless `env` sets it. An isolated service ignores them."""
     roots: list[str] = Field(default_factory=list)
     """Folders that the server gets as MCP roots. The filesystem server uses them instead of its arguments."""
+    wait_for_roots: bool = True
+    """After the server starts, give it five seconds to ask for its `roots` before any call. Set it to false for a
+    server that asks later or never.
+    """
     hide_home: bool = False
     """Keep the server out of the home. It needs Linux 5.19 with Landlock, and must run in another folder."""
     transit_s: Seconds = 60.0

@@ -144,7 +144,7 @@ class SystemConnection:
     def mcp_upstream(self) -> McpUpstream:
         """Return the system as an MCP server. It is not started yet."""
         if self._mcp is None:
-            from adapters.upstream.mcp_client import McpServerConnection
+            from adapters.upstream.mcp_client import ROOTS_WAIT_S, McpServerConnection
             from adapters.upstream.mcp_upstream import McpUpstream
 
             connection = McpServerConnection(
@@ -158,6 +158,7 @@ class SystemConnection:
                 directory=self._runtime.directory,
                 search_path=self._search_path(),
                 roots=[self._root(each) for each in self.system.roots],
+                roots_wait_s=ROOTS_WAIT_S if self.system.wait_for_roots else 0,
                 url=with_query(
                     self._url, {name: render_text(each, self._scope) for name, each in self.system.query.items()}
                 ),
