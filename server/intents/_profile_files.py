@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache
 from importlib.resources import files
 from pathlib import Path
@@ -19,7 +19,7 @@ PROFILES_FOLDER: Final = "profiles"
 NEED_READS: Final = ("current", "watch", "lookup", "undo", "affects", "not_stored", "lag_s", "max_run_s", "changes")
 BEHAVIOUR: Final = ("rejected", "unknown", "success", "pair", *NEED_READS)
 """These work only together, so a table that has one of its own gets none of them."""
-OPTIONAL: Final = ("title", "paths", "free", "repeat_when", "refuse", "warn")
+OPTIONAL: Final = ("title", "paths", "free", "repeat_when", "refuse", "warn", "location")
 """Server files record a hash of each by its position, so new keys go last."""
 NOT_COPIED: Final = ("mode", "ignored_arguments")
 _ADDED_UP: Final = ("refuse", "warn")
@@ -43,6 +43,8 @@ class Profile:
 
     is_partial: its server may have only some of these tools.
     adds: what the operator gets from it.
+    note: what setup says about the server.
+    others: the keys for each tool that asks and is not in `tools`.
     """
 
     name: str
@@ -52,6 +54,13 @@ class Profile:
     older: tuple[OlderReleases, ...] = ()
     is_partial: bool = False
     adds: str = _ADDS
+    note: str = ""
+    others: Mapping[str, Any] = field(default_factory=dict)
+
+    def with_other_tools(self, tables: Tables) -> Profile:
+        """Return the profile with `others` for the writes that it does not name, such as those of a later release."""
+        unnamed = {name: self.others for name, table in tables.items() if self.others and table["mode"] == "ask"}
+        return replace(self, tools={**unnamed, **self.tools})
 
     def for_version(self, version: str) -> Profile:
         """Return the profile for one release, whose `older` is what applies to it. An unknown one may be the oldest."""
@@ -84,12 +93,16 @@ def _shipped_profiles() -> tuple[Profile, ...]:
 def _parse_profile(name: str, source: str, text: str) -> Profile:
     with locate_errors(source):
         data = read_toml(text, source)
-        _check_keys("", data, ("packages", "partial", "adds", "reads", "all", "tools", "older"))
+        _check_keys("", data, ("packages", "partial", "adds", "note", "reads", "all", "others", "tools", "older"))
         data = _with_shared_reads(data, data.get("reads", {}))
         is_partial = data.get("partial", False)
         require(isinstance(is_partial, bool), "partial", "must be true or false", "Remove any quotes.")
         adds = data.get("adds", _ADDS)
         require(isinstance(adds, str), "adds", "must be a text", 'Write it like adds = "short titles".')
+        note = data.get("note", "")
+        require(isinstance(note, str), "note", "must be a text", "Put it in quotes.")
+        others = data.get("others", {})
+        _check_tool("others", others)
         packages = data.get("packages")
         fix = 'Write packages = ["TEXT"], with a text from the server\'s command or URL.'
         require(packages and _is_list_of(packages, str) and all(packages), "packages", "must be a list of texts", fix)
@@ -106,6 +119,8 @@ def _parse_profile(name: str, source: str, text: str) -> Profile:
         older=releases,
         is_partial=is_partial,
         adds=adds,
+        note=note,
+        others=others,
     )
 
 

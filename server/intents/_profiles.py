@@ -110,7 +110,7 @@ def matching_profile(
     matches = []
     for general in profiles:
         version = origin.version_of(general)
-        profile = general.for_version(version)
+        profile = general.for_version(version).with_other_tools(tables)
         is_known = origin.runs(general)
         if is_known or profile.name in applied:
             profile, _ = fitting_part(profile, tables)
@@ -127,7 +127,8 @@ def unfit_profiles(text: str, profiles: Sequence[Profile], origin: ServerOrigin)
     tables = _by_server_name(tomllib.loads(text).get("tools", {}))
     applied = applied_profiles(text)
     for profile in (each for each in profiles if each.name in applied or origin.runs(each)):
-        fitting, left_out = fitting_part(profile.for_version(origin.version_of(profile)), tables)
+        whole = profile.for_version(origin.version_of(profile)).with_other_tools(tables)
+        fitting, left_out = fitting_part(whole, tables)
         for tool, why in left_out.items():
             yield f"The {profile.name} profile does not cover {tool} on this server, because {why}."
         if problem := mismatch(fitting, tables):
@@ -163,7 +164,7 @@ def with_profile(text: str, profile: Profile | None) -> tuple[str, list[str]]:
             if profile and keys:
                 marker = {"name": profile.name, "keys": list(keys), "hash": _hash(keys)}
                 add_keys(document["tools"][name], {**keys, MARKER: marker})
-    return tomlkit.dumps(document), notes
+    return tomlkit.dumps(document), list(dict.fromkeys(notes))
 
 
 def has_guessed_pair(table: Mapping[str, Any]) -> bool:
@@ -256,6 +257,9 @@ def _usable_keys(
         notes.append(f"{name} has no diff, recovery or undo, because {' and '.join(unread)} is off.")
     for key, value in keys.items():
         if (unread and key in NEED_READS) or (key == "repeat_when" and off_tools(value)):
+            continue
+        if key == "location" and (off := off_tools(value)):
+            notes.append(f"An approved call can run on any page, because {' and '.join(off)} is off.")
             continue
         if key == "undo":
             entries = [value] if isinstance(value, dict) else value

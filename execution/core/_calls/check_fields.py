@@ -81,6 +81,8 @@ TIMEOUT_FIELD: Final = "remit_timeout_s"
 """The seconds that a connector's preview asked for its write, if they exceed the write's own timeout."""
 DIFFERENCE_FIELD: Final = "remit_difference"
 """In a repeated preview of a connector, a sentence that says what has changed since the first."""
+LOCATION_CHECK: Final = "location_changed"
+"""The check whose result has the `url` at which a wrapped call acts."""
 _ANNOUNCES_LOSS: Final = re.compile("lost for good|Remit does not save")
 
 

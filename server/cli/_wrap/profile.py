@@ -81,15 +81,16 @@ class ProfileChoice:
         if match is None:
             return self._without_profile(text, unfit)
         offer = self._offer(match)
+        about_server = [match.profile.note] if match.profile.note and not match.is_applied else []
         has_keys = any(map(is_described, match.profile.tools.values()))
         is_certain = match.is_applied or (self.is_new and not match.doubt) or not has_keys
         if not (self.wanted or is_certain or (not yes and confirm(f"{offer}\nUse it?", default=not match.doubt))):
-            return text, [*unfit, f"{offer} To use it, run `remit wrap {self.name} --profile`."]
+            return text, [*unfit, *about_server, f"{offer} To use it, run `remit wrap {self.name} --profile`."]
         profiled, notes = with_profile(text, match.profile)
         _check_profiled_text(text, profiled, match.profile)
         is_added = has_keys and not match.is_applied
         added = [RoutineNote(f"Added the {match.profile.name} profile: {match.profile.adds}.")] if is_added else []
-        return profiled, [*unfit, *added, *self._release_advice(match), *notes]
+        return profiled, [*unfit, *about_server, *added, *self._release_advice(match), *notes]
 
     def _without_profile(self, text: str, unfit: list[str]) -> tuple[str, list[str]]:
         if self.wanted:

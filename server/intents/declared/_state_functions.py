@@ -49,6 +49,12 @@ class StateFunctions(Functions):
 
         return normalized_record(record, zone)
 
+    @signature({"types": ["string"]})
+    def _func_current_tab_urls(self, text: str) -> list[str]:
+        from execution.text._browser_tabs import current_tab_urls  # only some files use it
+
+        return current_tab_urls(text)
+
     @signature({"types": ["object"]})
     def _func_without_nulls(self, table: dict[str, Any]) -> dict[str, Any]:
         return {name: value for name, value in table.items() if value is not None}
