@@ -28,10 +28,11 @@ _LABELS: Final = _word_set("key name names slug status type")
 """`pipeline_name` names a pipeline. `host_name` is still an address."""
 _OF_PLAIN_CODES: Final = _word_set("area country currency error exit iso lang language locale postal region status zip")
 _QUERY_LANGUAGE: Final = re.compile(r"SELECT|(?i:sql|cypher|graphql)")
+_REVEALS: Final = "may reveal credentials"
 _SENSITIVE: Final = (
-    ("may reveal credentials", r"env|environment|(secret|credential|password|token|kubeconfig|apikey)s?|creds"),
-    ("may reveal credentials", r"(api|access|private|signing|account) keys?|connection strings?"),
-    ("may reveal credentials", r"(actions|ci|pipeline|project|repo|org|group) variables?"),
+    (_REVEALS, r"env|environment|(secret|credential|password|token|kubeconfig|apikey)s?|creds"),
+    (_REVEALS, r"(api|access|private|signing|account) keys?|connection strings?"),
+    (_REVEALS, r"(actions|ci|pipeline|project|repo|org|group) variables?"),
     ("returns configuration, which can contain credentials", r"(config|configuration|configmap|setting)s?"),
     ("returns hooks, which can contain credentials", r"(web)?hooks?"),
 )
@@ -108,6 +109,28 @@ def input_risk(name: str, description: str, schema: Mapping[str, Any]) -> str:
     return suggest(SourceTool(name=name, description=description, input_schema=schema, call={}, read_only=True)).why
 
 
+def seems_only_to_read(name: str, description: str, schema: Mapping[str, Any], *, is_marked: bool) -> bool:
+    """Whether a tool is marked or named as a read, and has no argument with which it could write or send data out."""
+    tool = SourceTool(name=name, description=description, input_schema=schema, call={})
+    inputs = set(_input_words(schema))
+    if inputs & (_ADDRESS | _CODE) or ("query" in inputs and _names_query_language(tool)):
+        return False
+    if output_arguments(name, schema) or suggests_change(name, description, in_api=False):
+        return False
+    if is_marked:
+        return True
+    words = set(split_words(name))
+    does_more = bool(words & {"and", "or"}) or suggests_change("", description, in_api=True)
+    return _is_named_like_read(tool) and bool(words & _READING) and not does_more and _leads_with_reading(tool)
+
+
+def _leads_with_reading(tool: SourceTool) -> bool:
+    """In `mark_read` and `sort_list`, the word is not the verb, and the description does not start with one either."""
+    first_word = next(iter(split_words(tool.description[:40])), "")
+    forms = {first_word, first_word.removesuffix("s"), first_word.removesuffix("es")}
+    return split_words(tool.name)[0] in _READING or bool(forms & _READING)
+
+
 def _names_query_language(tool: SourceTool) -> bool:
     """What the other arguments of a search say, such as "a PostgreSQL-style range", is not about its query."""
     schema: object = tool.input_schema
@@ -124,9 +147,14 @@ def credential_risk(name: str, description: str, request: str = "") -> str:
         if re.search(rf"\b({pattern})\b", words):
             return why
     if any(map(_may_be_secret_key, _KIND_OF_KEY.findall(words))):
-        return "may reveal credentials"
+        return _REVEALS
     is_described = _DESCRIBES_SENSITIVE.match(" ".join(split_words(description[:200])))
-    return "may reveal credentials, according to its description" if is_described else ""
+    return f"{_REVEALS}, according to its description" if is_described else ""
+
+
+def is_named_like_secret(name: str, description: str, request: str = "") -> bool:
+    """Whether a read seems to return credentials themselves, and not settings that can contain some."""
+    return credential_risk(name, description, request).startswith(_REVEALS)
 
 
 def _may_be_secret_key(name: str) -> bool:

@@ -273,6 +273,13 @@ def awaiting_approval(conn: Connection, tenant: str, chosen: ApprovalFilter, lim
     return tuple(conn.execute(wanted.order_by(routine, A.requested_at_ms, C.command_id).limit(limit)).scalars())
 
 
+def awaiting_intents(conn: Connection, server: str) -> dict[str, str]:
+    """Return `SERVER.TOOL` by the ID of each of a server's commands that awaits approval."""
+    wanted = select(C.command_id, C.command_type).join(schema.APPROVALS, A.root_id == C.command_id)
+    wanted = wanted.where(_PENDING, C.ending.is_(None), C.object_kind == server).order_by(A.requested_at_ms)
+    return {row.command_id: row.command_type.lower() for row in conn.execute(wanted)}
+
+
 def expired_roots(conn: Connection, tenant: str, since_ms: int, limit: int) -> list[str]:
     """Return the proposals that have expired since then.
 

@@ -10,7 +10,15 @@ from typing import Any, Final
 
 from server.authoring.workspace import usage_error
 from server.cli._setup.setup import create_bare_home
-from server.cli._wrap.pairs import add_pairs, check_paired, unwrapped_read_notes
+from server.cli._wrap.pairs import (
+    add_chosen_pairs,
+    add_pairs,
+    check_paired,
+    mode_notes,
+    preview_advice,
+    preview_counts,
+    unwrapped_read_notes,
+)
 from server.cli._wrap.profile import ProfileChoice
 from server.cli._wrap.review import ask_for_modes, review_instructions
 from server.cli._wrap.rules import RuledTools, changed_tools
@@ -18,11 +26,15 @@ from server.cli._wrap.undo import confirm_inverses
 from server.cli.options import with_home
 from server.configuration._tool_modes import loosening_notes
 from server.configuration.loader import CONFIG_NAME, Config, load_config
+from server.intents._wrapped.file import PREVIEWS_ONLY, SETUP_ASKED
 from server.wrapping import _install, _instruction_size, _text, _warnings
 from server.wrapping._choices import ToolChoice, matching_choices
 from server.wrapping._client_settings.model import Limit
+from server.wrapping._pairing.changes import TableChange, with_changes
+from server.wrapping._pairing.chosen import PairChoice
+from server.wrapping._pairing.gaps import Gaps, is_chosen, is_plain_read
 from server.wrapping._pairing.notes import abilities, ability_lines
-from server.wrapping._pairing.unoffered import with_api_details
+from server.wrapping._pairing.unoffered import tables_for_pairing, with_api_details
 from server.wrapping._source import AdviceNote, RoutineNote, ToolSource, name_list
 from server.wrapping._widening import dropped_setting_notes
 
@@ -35,6 +47,8 @@ class Preview:
 
     text: str
     notes: Sequence[str]
+    advice: Sequence[str] = ()
+    """The commands that would add previews. They are shown only after the questions that may replace them."""
 
     def ability_lines(self) -> list[str]:
         """Return what the paired tools get."""
@@ -49,6 +63,9 @@ class ServerDraft:
     limits: the client's restrictions, by the server's name of each tool.
     undo: patterns of the tools whose guessed inverse is confirmed.
     pair: patterns of the tools to pair even if they have approval rules.
+    chosen: the pairs whose read the operator has named.
+    given_modes: the tools whose mode the operator or the client has set in this run.
+    asked: the tools about whose previews the operator has been asked in this run.
     folder: the home. `home` is the option --home, which advice repeats.
     shown: the notes that the operator has read.
     """
@@ -65,7 +82,11 @@ class ServerDraft:
     folder: Path
     home: Path | None
     shown: set[str] = field(default_factory=set)
+    chosen: Sequence[PairChoice] = ()
+    given_modes: set[str] = field(default_factory=set)
+    asked: set[str] = field(default_factory=set)
     _reviewed: Preview | None = None
+    _unreviewed: tuple[object, Preview] | None = None
 
     @property
     def undecided(self) -> list[ToolChoice]:
@@ -85,11 +106,13 @@ class ServerDraft:
                 choice.note = f"as in {limit.source}"
             if limit:
                 choice.suggested = ""
+                self.given_modes.add(choice.name)
 
     def set_mode(self, choice: ToolChoice, mode: str) -> None:
         """Change a mode before any review, whose answers a new text would lose."""
         choice.mode = mode
         choice.suggested = choice.suggested and mode
+        self.given_modes.add(choice.name)
         if mode != "ask":
             self.undo = [pattern for pattern in self.undo if pattern != choice.name]
 
@@ -102,7 +125,62 @@ class ServerDraft:
 
     def preview(self) -> Preview:
         """Return what would be saved without any further question."""
-        return self._reviewed or self._build(asks_about_server=False, asks_about_undo=False)
+        base = self._before_choices()
+        text, about_choices = add_chosen_pairs(base.text, self.found, self.chosen)
+        text = self._with_asked_marks(text)
+        tables = tables_for_pairing(tomllib.loads(text))
+        gaps = Gaps(tables, self._restricted_reads(tables))
+        offered = gaps.unmarked_reads if gaps.writes_needing_unmarked else []
+        notes = [
+            *about_choices,
+            *mode_notes(self.name, tables, offered),
+            *unwrapped_read_notes(self.source, self.found, tables),
+            *self._warnings(text, offered),
+        ]
+        advice = [self._with_home(each) for each in preview_advice(self.name, gaps)]
+        return Preview(text, [*base.notes, *map(self._with_home, notes)], advice)
+
+    def tables(self) -> dict[str, Any]:
+        """Return the tables of the tools and of the reads that only pairs use, as they would be saved."""
+        text, _ = add_chosen_pairs(self._before_choices().text, self.found, self.chosen)
+        return tables_for_pairing(tomllib.loads(text))
+
+    def changed_tools(self) -> list[str]:
+        """Return the saved tools that would get a new version."""
+        return changed_tools(tomllib.loads(self.before or ""), tomllib.loads(self.preview().text))
+
+    def unasked_gaps(self) -> Gaps:
+        """Return what the operator has not been asked about previews, in this run or an earlier one."""
+        tables = self.tables()
+        earlier = {name for name, table in tables.items() if table.get(SETUP_ASKED)}
+        return Gaps(tables, earlier | self.asked | self._restricted_reads(tables))
+
+    def choose(self, choices: Sequence[PairChoice]) -> None:
+        """Add the pairs of an answer. Raises CommandFailed, and then adds none."""
+        chosen = [*self.chosen, *choices]
+        add_chosen_pairs(self._before_choices().text, self.found, chosen)
+        self.chosen = chosen
+
+    def _before_choices(self) -> Preview:
+        """Each question needs this text, which takes seconds to build for a large server."""
+        if self._reviewed:
+            return self._reviewed
+        inputs = ([choice.mode for choice in self.found], list(self.undo), set(self.given_modes))
+        if self._unreviewed is None or self._unreviewed[0] != inputs:
+            self._unreviewed = inputs, self._build(asks_about_server=False, asks_about_undo=False)
+        return self._unreviewed[1]
+
+    def _restricted_reads(self, tables: Mapping[str, Any]) -> set[str]:
+        """No question may offer to lift a restriction that the operator or the client has set."""
+        restricted = [name for name in self.given_modes if tables[name]["mode"] != "read"]
+        return {name for name in restricted if is_plain_read(name, tables[name])}
+
+    def _with_asked_marks(self, text: str) -> str:
+        """A tool that has become a read or has a chosen pair needs no mark."""
+        tables = tomllib.loads(text)["tools"]
+        settled = self.asked | self._restricted_reads(tables)
+        declined = [name for name in settled if tables[name]["mode"] != "read" and not is_chosen(tables[name])]
+        return with_changes(text, dict.fromkeys(declined, TableChange({SETUP_ASKED: True})))
 
     def review(self) -> None:
         """Ask about each undecided tool, the instructions, the profile and each guessed inverse."""
@@ -125,13 +203,14 @@ class ServerDraft:
         if is_new_home:
             create_bare_home(folder)
         file = _install.install(folder, self.name, self.source, preview.text, self.before)
-        notes = list(preview.notes)
+        notes = [*preview.notes, *preview.advice]
         if self.before and any(choice.tool and choice.mode == "off" for choice in self.found):
             advice = f"To turn a tool on, run `remit wrap {self.name} --ask TOOL`, or use --read."
             notes.append(with_home(advice, self.home))
         tables = tomllib.loads(preview.text)["tools"]
         tools = [self._tool_result(choice) | {"gets": abilities(tables[choice.name])} for choice in self.found]
-        return {"home": folder, "created_home": is_new_home, "file": file, "tools": tools, "notes": notes}
+        result = {"home": folder, "created_home": is_new_home, "file": file, "tools": tools, "notes": notes}
+        return result | {"previews": preview_counts(tables_for_pairing(tomllib.loads(preview.text)))}
 
     def _tool_result(self, choice: ToolChoice) -> dict[str, Any]:
         prefix = _PREFIXES.get(choice.mode)
@@ -144,14 +223,21 @@ class ServerDraft:
         keys, notes = review_instructions(self.name, self.source.instructions, saved, yes=not asks_about_server)
         if self.before:
             text = _text.updated_text(self.before, self.name, self.source, self.found, keys)
+            text = self._without_withdrawn_reads(text, saved["tools"])
         else:
             text = _text.new_text(self.name, self.source, self.found, keys)
         text, offers = self._with_profile(text, saved, yes=not asks_about_server)
         text, about_pairs = self._with_pairs(text)
         text, guesses = confirm_inverses(text, self.source, self.found, self.undo, ask=asks_about_undo)
-        advice = [*notes, *offers, *about_pairs, *guesses, *self._warnings(saved, text)]
+        advice = [*notes, *offers, *about_pairs, *guesses]
         own = [self._with_home(note) if isinstance(note, AdviceNote) else note for note in self.source.notes]
         return Preview(text, [*self._limit_notes(), *own, *map(self._with_home, advice)])
+
+    def _without_withdrawn_reads(self, text: str, saved: Mapping[str, Any]) -> str:
+        """A read stops serving previews when it is given a mode, or when the server has changed it."""
+        touched = [choice.name for choice in self.found if choice.tool or choice.name in self.given_modes]
+        withdrawn = [name for name in touched if PREVIEWS_ONLY in saved.get(name, ())]
+        return with_changes(text, dict.fromkeys(withdrawn, TableChange({}, [PREVIEWS_ONLY])))
 
     def _with_profile(self, text: str, saved: Mapping[str, Any], *, yes: bool) -> tuple[str, list[str]]:
         """`--yes` alone ends no rule. After a change of a mode or a tool, the profile's calls must follow it."""
@@ -169,23 +255,24 @@ class ServerDraft:
         named = {choice.name for _, choice in matching_choices(self.found, "pair", self.pair)}
         to_undo = {choice.name for _, choice in matching_choices(self.found, "undo", self.undo)}
         text, notes = add_pairs(with_api_details(text, self.source, self.found), self.rules, named | to_undo)
-        tables = tomllib.loads(text)["tools"]
         if named:
-            check_paired(self.name, tables, named)
-        return text, [*notes, *unwrapped_read_notes(self.source, self.found, tables)]
+            check_paired(self.name, tomllib.loads(text)["tools"], named)
+        return text, notes
 
-    def _warnings(self, saved: Mapping[str, Any], text: str) -> Iterator[str]:
+    def _warnings(self, text: str, offered_reads: Sequence[str]) -> Iterator[str]:
+        saved = tomllib.loads(self.before or "")
         folder = self.folder
         config = existing_config(folder)
         path = _install.wrapped_server_file(config, self.name)
         kept = None if self.source.directory else (folder, config.path(path) if config else folder / path)
         file = tomllib.loads(text)
         yield from _instruction_size.instruction_warnings(config, self.name, file.get("instructions", ""))
-        if (self.pair or self.undo) and (ended := self.rules.among(changed_tools(saved, file))):
-            yield f"This ends any approval rule for {name_list(ended)}. `remit rule ls` shows which to add again."
+        if self.pair or self.undo or self.chosen:
+            yield from self.rules.consequences(changed_tools(saved, file))
         yield from loosening_notes(saved, file)
         yield from dropped_setting_notes(saved, file)
-        yield from _warnings.file_warnings(self.name, text, self.found, kept)
+        others = [choice for choice in self.found if choice.name not in offered_reads]
+        yield from _warnings.file_warnings(self.name, text, others, kept)
 
     def _limit_notes(self) -> Iterator[str]:
         for limit in dict.fromkeys(self.limits.values()):

@@ -25,6 +25,8 @@ from server.cli._wrap.allow import offer_allowance
 from server.cli._wrap.draft import ServerDraft, existing_config
 from server.cli._wrap.login import offer_start_at_login
 from server.cli._wrap.overview import ServerRow, ability_counts, grouped_notes
+from server.cli._wrap.pairs import preview_summary
+from server.cli._wrap.preview_questions import ask_about_pairs, ask_about_unmarked_reads, can_ask
 from server.cli._wrap.question import confirm_servers
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
@@ -64,6 +66,7 @@ class _Result:
     losses: Sequence[str] = ()
     given_up: Sequence[str] = ()
     is_shown: bool = False
+    previews: Mapping[str, int] | None = None
 
     @property
     def needs_answer(self) -> bool:
@@ -86,7 +89,7 @@ class _Result:
 
     def document(self) -> dict[str, Any]:
         shown = {"entry": self.entry.name, "status": self.status, "name": self.server, "reason": self.reason or None}
-        return shown | {"tools": self.tools, "notes": self.notes}
+        return shown | {"tools": self.tools, "notes": self.notes, "previews": self.previews}
 
     def row(self) -> tuple[str, str, str]:
         modes = Counter(tool["mode"] for tool in self.tools)
@@ -132,6 +135,7 @@ def wrap_from(
     unseen = [each for each in results if not each.is_shown]
     lines = [f"{each.entry.name}: {each.reason}" for each in unseen if each.status == "failed"]
     lines += [*grouped_notes({each.server or "": each.unread_notes() for each in moved}), *notes]
+    lines += [f"{each.server}: {preview_summary(each.previews)}" for each in moved if each.previews]
     if moved:
         lines.append(f"Moved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
         lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
@@ -279,6 +283,10 @@ class _Mover:
 
         try:
             confirm_servers([each.overview_row() for each in batch], change_entry)
+            for each in batch:
+                if each.draft and can_ask():
+                    ask_about_unmarked_reads(each.draft)
+                    ask_about_pairs(each.draft)
         except CommandFailed as error:
             if error.code != ErrorCode.USAGE:
                 raise
@@ -292,6 +300,7 @@ class _Mover:
             except expected_errors() as error:
                 return _failure(result.entry, error)
             result.tools = saved["tools"]
+            result.previews = saved["previews"]
             result.notes[:0] = [*saved["notes"], *result.draft.preview().ability_lines()]
         return result
 

@@ -61,7 +61,7 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
 def show_details(draft: ServerDraft) -> None:
     """Print every tool and every note of a server."""
     rows = [
-        (choice.name, choice.mode, choice.note_for(choice.mode), choice.tool and _excerpt(choice.tool.description))
+        (choice.name, choice.mode, choice.note_for(choice.mode), choice.tool and excerpt(choice.tool.description))
         for choice in draft.found
     ]
     table = render_table((f"tools of {draft.name}", "mode", "note", "description"), rows)
@@ -129,11 +129,11 @@ def _short_notes(notes: Iterable[str]) -> Iterator[str]:
     for note in notes:
         if isinstance(note, InstructionsNote):
             text = note.partition("\n")[2]
-            yield f'Agents get its instructions, which "details" shows in full: "{_excerpt(text)}"'
+            yield f'Agents get its instructions, which "details" shows in full: "{excerpt(text)}"'
         elif not isinstance(note, RoutineNote):
             yield note
 
 
-def _excerpt(text: str) -> str:
+def excerpt(text: str) -> str:
     line = " ".join(text.split())
     return line if len(line) <= _EXCERPT_CHARS else f"{line[:_EXCERPT_CHARS]}…"

@@ -1,26 +1,33 @@
-"""Writes the guessed pairs into a server's file, except where that would end an approval rule unasked."""
+"""Writes the pairs into a server's file, and says how to get more. A guess ends no approval rule unasked."""
 
 from __future__ import annotations
 
 import tomllib
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from server.authoring.workspace import usage_error
 from server.cli._wrap.rules import RuledTools
+from server.cli.output import pluralize
 from server.intents._profile_arguments import pairs_of
+from server.intents._wrapped.file import PREVIEWS_ONLY
 from server.wrapping._choices import ToolChoice
-from server.wrapping._pairing.changes import pair_changes, with_changes
+from server.wrapping._pairing.changes import TableChange, pair_changes, reads_in_other_modes, with_changes
+from server.wrapping._pairing.chosen import PairChoice, chosen_changes
+from server.wrapping._pairing.gaps import Gaps, is_chosen, unusable_reads, writes_with_preview
 from server.wrapping._pairing.notes import mode_advice
 from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import ToolSource, name_list
+
+GROUPS_MAX: Final = 3
+"""The groups of writes that one run asks or advises about."""
 
 
 def add_pairs(text: str, rules: RuledTools, named: Collection[str]) -> tuple[str, list[str]]:
     """Return the text and notes. The operator has asked for a change of the tools that are `named`."""
     tables = tables_for_pairing(tomllib.loads(text))
     changes = pair_changes(tables, named=named)
-    notes = [f"{problem}. {fix}" for problem, fix in mode_advice(rules.server, tables)]
+    notes = []
     if kept := rules.among([name for name in changes if name not in named]):
         notes.append(
             f"Remit did not update the pair of {name_list(kept)}, because {rules.reason}. "
@@ -29,11 +36,91 @@ def add_pairs(text: str, rules: RuledTools, named: Collection[str]) -> tuple[str
     return with_changes(text, {name: each for name, each in changes.items() if name not in kept}), notes
 
 
+def add_chosen_pairs(text: str, found: Sequence[ToolChoice], choices: Sequence[PairChoice]) -> tuple[str, list[str]]:
+    """Return the text and notes. Raises CommandFailed."""
+    if not choices:
+        return text, []
+    tables = tables_for_pairing(tomllib.loads(text))
+    changes = chosen_changes(tables, found, choices)
+    return with_changes(text, changes), list(_describe_choices(tables, changes))
+
+
+def _describe_choices(tables: Mapping[str, Any], changes: Mapping[str, TableChange]) -> Iterator[str]:
+    by_read: dict[str, list[str]] = {}
+    for name, change in changes.items():
+        for pair in pairs_of(change.added):
+            by_read.setdefault(pair["read"], []).append(name)
+    off = [name for name, change in changes.items() if PREVIEWS_ONLY in change.added]
+    for read, writes in by_read.items():
+        if read not in off:
+            yield f"Paired {name_list(writes)} with {read}."
+    if off:
+        yield f"These reads now serve previews, and stay off for agents: {name_list(off)}."
+    paired = [name for writes in by_read.values() for name in writes]
+    if replaced := [name for name in writes_with_preview(tables) if name in paired and not is_chosen(tables[name])]:
+        yield f"This replaces the earlier pair of {name_list(replaced)}, with any diff of fields, condition or undo."
+    if removed := [name for name, change in changes.items() if "pair" in change.removed and name not in paired]:
+        yield f"Removed the pair of {name_list(removed)}."
+
+
+def mode_notes(server: str, tables: Mapping[str, Any], offered: Collection[str]) -> Iterator[str]:
+    """Name the reads whose modes cost a preview, unless a question or its advice has `offered` all of them."""
+    needed = {read for reads in reads_in_other_modes(tables).values() for read in reads}
+    if not needed.issubset(offered):
+        yield from (f"{problem}. {fix}" for problem, fix in mode_advice(server, tables))
+    by_read: dict[str, list[str]] = {}
+    for name, table in tables.items():
+        for read in unusable_reads(table, tables) if is_chosen(table) else ():
+            by_read.setdefault(read, []).append(name)
+    for read, writes in by_read.items():
+        yield (
+            f"The pair of {name_list(writes)} shows nothing, because {read} is not turned on as a read. To choose that "
+            f"or another read, run `remit wrap {server} --pair {','.join(writes)}=READ`."
+        )
+
+
+def preview_advice(server: str, gaps: Gaps) -> Iterator[str]:
+    """Yield, for each question about previews, the command that answers it."""
+    if writes := gaps.writes_needing_unmarked:
+        yield (
+            f"A preview of {name_list(writes)} needs reads that the server does not mark. If these change nothing, let "
+            f"agents call them without approval: `remit wrap {server} --read {','.join(gaps.unmarked_reads)}`."
+        )
+    if gaps.off_reads:
+        options = " ".join(f"--pair {write}={read}" for write, read in gaps.off_reads.items())
+        yield (
+            f"A preview of {pluralize(len(gaps.off_reads), 'write')} needs reads of settings, which are off. To show "
+            f"their responses only to approvers, run `remit wrap {server} {options}`."
+        )
+    for group in gaps.groups[:GROUPS_MAX]:
+        command = f"remit wrap {server} --pair {','.join(group.writes)}=READ"
+        yield (
+            f"For a preview of {pluralize(len(group.writes), 'more write')}, run `{command}`. "
+            f"READ is the read that shows the change, such as {name_list(group.reads)}."
+        )
+    if further := [name for group in gaps.groups[GROUPS_MAX:] for name in group.writes]:
+        yield f"There are also reads that fit {name_list(further)}. Choose them with --pair WRITE=READ."
+
+
+def preview_counts(tables: Mapping[str, Any]) -> dict[str, int]:
+    """Count the tools that need approval, except marked reads, and those whose page shows what they replace."""
+    writes = {name for name, table in tables.items() if table["mode"] == "ask" and not table.get("read_only_hint")}
+    return {"writes": len(writes), "with_preview": len(writes.intersection(writes_with_preview(tables)))}
+
+
+def preview_summary(counts: Mapping[str, int]) -> str:
+    """Return the sentence with which a setup ends."""
+    summary = f"Writes with a preview: {counts['with_preview']} of {counts['writes']}."
+    if counts["with_preview"] == counts["writes"]:
+        return summary
+    return f"{summary} For the others, an approver does not see what a call replaces."
+
+
 def check_paired(server: str, tables: Mapping[str, Any], named: Collection[str]) -> None:
     """Raise CommandFailed if --pair names only tools for which there is no pair."""
     if not any(pairs_of(tables[name]) for name in named):
         problem = f"Remit has no pair for {name_list(sorted(named))}."
-        fix = f"Run `remit wrap {server}` to see if a read has the wrong mode, or write `pair` in the tool's table."
+        fix = f"Name the read that shows it, with `remit wrap {server} --pair {min(named)}=READ`."
         raise usage_error(problem, fix)
 
 
@@ -46,5 +133,6 @@ def unwrapped_read_notes(source: ToolSource, found: Sequence[ToolChoice], tables
         reads = ",".join(sorted({missing[choice.upstream_name] for choice in writes}))
         yield (
             f"Remit cannot show the object of {name_list([choice.name for choice in writes])}, because its read may "
-            f"return credentials. If agents may see that, run this again with --operation {reads} --read {reads}."
+            f"return credentials. If agents may see that, run this again with --operation {reads} --read {reads}. "
+            "To show it only to approvers, use --pair WRITE=READ instead of --read."
         )

@@ -67,8 +67,9 @@ _UndoOption = Annotated[
 _PairOption = Annotated[
     Words,
     typer.Option(
-        metavar="TOOL",
-        help="Pair this write with a read, even if the tool's approval rules then stop applying. Repeatable.",
+        metavar="TOOL[=READ]",
+        help="Preview and guard this write with this read, or with Remit's guess. READ(id=task) passes the write's "
+        "argument task as id, and TOOL= removes the pair. This outdates the tool's approval rules. Repeatable.",
     ),
 ]
 _ProfileOption = Annotated[
@@ -497,16 +498,13 @@ def _wrap_server(
     name: str, server: _ServerOptions, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
 ) -> None:
     from server.cli._wrap.login import offer_start_at_login, print_next_step
-    from server.cli._wrap.overview import ServerRow
-    from server.cli._wrap.question import confirm_servers
+    from server.cli._wrap.pairs import preview_summary
     from server.wrapping._source import RoutineNote
 
     draft = _draft_server(name, server, patterns, home)
     has_overview = not yes and bool(draft.undecided)
-    if has_overview:
-        confirm_servers([ServerRow(name, draft)])
-    if not (yes or draft.is_reviewed) and (draft.before or not has_overview):
-        draft.review_server()
+    if not yes:
+        _ask_questions(draft)
     result = draft.save()
     notes = result["notes"]
     rows = [(tool["name"], tool["mode"], ", ".join(tool["gets"]), tool["note"]) for tool in result["tools"]]
@@ -519,11 +517,34 @@ def _wrap_server(
         notes = [note for note in notes if note not in draft.shown and not isinstance(note, RoutineNote)]
         shown = []
     created = f"Created the home {result['home']}. " if result["created_home"] else ""
-    output.show(result, *shown, text_line(f"\n{created}Wrote {result['file']}.", "bold green"), *map(text_line, notes))
+    written = text_line(f"\n{created}Wrote {result['file']}.", "bold green")
+    summary = text_line(preview_summary(result["previews"]), "bold")
+    output.show(result, *shown, written, *map(text_line, notes), summary)
     if result["created_home"]:
         offer_start_at_login(home, output, yes=yes)
     if not output.as_json:
         print_next_step(home)
+
+
+def _ask_questions(draft: ServerDraft) -> None:
+    """The modes decide what a profile adds, and only the writes that it leaves need a chosen pair."""
+    from server.cli._wrap import preview_questions
+    from server.cli._wrap.overview import ServerRow
+    from server.cli._wrap.question import confirm_servers
+
+    has_overview = bool(draft.undecided)
+    has_pair_option = bool(draft.pair or draft.chosen)
+    is_terminal = preview_questions.can_ask()
+    if has_overview:
+        confirm_servers([ServerRow(draft.name, draft)])
+    if is_terminal and not has_pair_option:
+        preview_questions.ask_about_unmarked_reads(draft)
+    if not draft.is_reviewed and (draft.before or not has_overview):
+        draft.review_server()
+    if is_terminal and has_pair_option:
+        preview_questions.confirm_outdated_rules(draft)
+    elif is_terminal:
+        preview_questions.ask_about_pairs(draft)
 
 
 def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[str]], home: Path | None) -> ServerDraft:
@@ -532,7 +553,9 @@ def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[st
     from server.cli._wrap.profile import ProfileChoice
     from server.cli._wrap.rules import RuledTools
     from server.wrapping import _choices, _install
+    from server.wrapping._pairing.chosen import PairChoice
 
+    chosen = [PairChoice.parse(each) for each in server.pair if "=" in each]
     folder = existing_home(home)
     config = existing_config(folder)
     before = _install.current_text(config, name)
@@ -541,6 +564,7 @@ def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[st
     profile = ProfileChoice.load(name, folder, config, source, saved, server.profile)
     profile.suggest_modes(found)
     _choices.apply_patterns(found, patterns)
+    with_modes = _choices.matching_choices(found, "mode", [*patterns["read"], *patterns["ask"], *patterns["off"]])
     for _, choice in _choices.matching_choices(found, "unchecked-body", patterns.get("unchecked-body", ())):
         choice.unchecked_body = True
     draft = ServerDraft(
@@ -551,7 +575,9 @@ def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[st
         profile=profile,
         limits=server.limits or {},
         undo=server.undo,
-        pair=server.pair,
+        pair=[each for each in server.pair if "=" not in each],
+        chosen=chosen,
+        given_modes={choice.name for _, choice in with_modes},
         rules=RuledTools(config, name, saved.get("tools", ())),
         folder=folder,
         home=home,

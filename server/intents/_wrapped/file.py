@@ -34,6 +34,8 @@ if TYPE_CHECKING:
 MODES: Final = ("read", "ask", "off")
 STEP: Final = "call"
 PAIR_READS: Final = "pair_reads"
+PREVIEWS_ONLY: Final = "previews_only"
+SETUP_ASKED: Final = "setup_asked"
 TOOLS_MAX: Final = 500
 NAME_CHARS_MAX: Final = 64
 INSTRUCTIONS_CHARS_MAX: Final = 8_000
@@ -67,6 +69,8 @@ UNVERSIONED_KEYS: Final = (
     "shown_by_parent",
     "listed_by_owner",
     "preconditions",
+    PREVIEWS_ONLY,
+    SETUP_ASKED,
 )
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", *UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
@@ -99,6 +103,7 @@ class WrappedTool:
     refusals: conditions on its arguments under which it cannot be proposed, each with its message.
     pairs: the reads that show its object, unless its own keys do that.
     is_offered: false for a read that only pairs use.
+    is_for_previews_only: it is off, and agents must not learn what it returns to a pair.
     """
 
     name: str
@@ -121,6 +126,7 @@ class WrappedTool:
     pairs: tuple[PairTable, ...] = ()
     has_profile: bool = False
     is_offered: bool = True
+    is_for_previews_only: bool = False
 
     @property
     def version(self) -> str:
@@ -195,13 +201,15 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         with locate_errors(source, name):
             tools.append(_parse_tool(data, name, {"mask_credentials": masks_credentials, **table}))
     off = tuple(name for name in tables if name not in on)
+    unoffered = [_parse_pair_read(data, name, table, source) for name, table in pair_reads.items()]
+    for_previews = [_parse_off_read(data, name, tables[name], source) for name in off if serves_previews(tables[name])]
     return WrappedFile(
         name=base.name,
         source=source,
         base=base,
         directory=directory,
         tools=tuple(tools),
-        pair_reads=tuple(_parse_pair_read(data, name, table, source) for name, table in pair_reads.items()),
+        pair_reads=(*unoffered, *for_previews),
         off=off,
         calls_off=frozenset(str(tables[name].get("tool", "")) for name in off)
         - {each.get("tool", "") for each in on.values()},
@@ -219,6 +227,16 @@ def _parse_pair_read(head: Mapping[str, Any], name: str, table: Mapping[str, Any
         is_get = str(table.get("request")).startswith("GET ")
         require(is_get, "request", "must be a GET", "Put any other read among the tools.")
         return replace(_parse_tool(head, name, {**table, "mode": "read"}), is_offered=False)
+
+
+def serves_previews(table: Mapping[str, Any]) -> bool:
+    """Whether a tool is off for agents, and the operator lets chosen pairs call it."""
+    return table.get("mode") == "off" and table.get(PREVIEWS_ONLY) is True
+
+
+def _parse_off_read(head: Mapping[str, Any], name: str, table: Mapping[str, Any], source: str) -> WrappedTool:
+    with locate_errors(source, name):
+        return replace(_parse_tool(head, name, {**table, "mode": "read"}), is_offered=False, is_for_previews_only=True)
 
 
 def _input_schemas(tables: Mapping[str, Mapping[str, Any]]) -> dict[tuple[str, str | None], str]:

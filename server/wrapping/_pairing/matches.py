@@ -111,7 +111,7 @@ def match_read(write: Signature, read: Signature) -> Match | None:
         # Such an ID needs no scope, so the other arguments filter the tool's lists.
         sources = [(wanted, source) for wanted, source in sources if wanted.is_required or source in keys]
     elif keys:
-        sources = [(wanted, source) for wanted, source in sources if not _is_second_key(wanted, nouns)]
+        sources = [(wanted, source) for wanted, source in sources if not is_second_key(wanted, nouns)]
     return Match(write, read, sources)
 
 
@@ -150,7 +150,7 @@ def source_of(wanted: Argument, write: Signature, nouns: Words) -> Argument | No
     return next((offered[name] for name in map("".join, spellings) if name in offered), None)
 
 
-def _is_second_key(wanted: Argument, nouns: Words) -> bool:
+def is_second_key(wanted: Argument, nouns: Words) -> bool:
     return not wanted.is_required and wanted.words[-1] in CONTENT and set(wanted.words[:-1]) <= set(nouns)
 
 

@@ -80,11 +80,11 @@ def changes_existing(match: Match, tools: list[Signature]) -> bool:
         others = [word for word in write.phrase.nouns if singular(word) not in match.nouns]
         return not write.selector and all(_changes_in_place(write, word) for word in others[:1])
     if verb == "add":
-        return not write.selector and any(_removes_by_value(each, write) for each in tools)
+        return not write.selector and any(removes_by_value(each, write) for each in tools)
     return verb in UPDATES | DELETES | INSERTS
 
 
-def _removes_by_value(other: Signature, addition: Signature) -> bool:
+def removes_by_value(other: Signature, addition: Signature) -> bool:
     """A tag is removed with the arguments that added it. A comment gets an ID, and so is an object of its own."""
     if other.phrase.verb not in DELETES or singulars(other.phrase.nouns) != singulars(addition.phrase.nouns):
         return False

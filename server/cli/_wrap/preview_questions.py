@@ -1,0 +1,183 @@
+"""Asks what only the operator can know: which tools are reads, and which read shows a write. Enter chooses nothing."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from typing import Final
+
+from server.authoring.workspace import usage_error
+from server.cli._questions import confirm
+from server.cli._wrap.draft import ServerDraft
+from server.cli._wrap.overview import excerpt, say, show_on_stderr
+from server.cli._wrap.pairs import GROUPS_MAX
+from server.cli._wrap.review import read_answer
+from server.cli.output import pluralize, render_table, text_line
+from server.exits import CommandFailed
+from server.intents.declared.schema import suggest_spelling
+from server.wrapping._pairing.chosen import PairChoice
+from server.wrapping._pairing.gaps import WriteGroup
+from server.wrapping._source import name_list
+
+_READS_MAX: Final = 12
+_READS_QUESTION: Final = "Do they all only read? Or type the names of those that do. [y/N]: "
+_GROUP_QUESTION: Final = 'Which read shows what they change? Type its number, or "help" for exceptions. [none]: '
+_PURPOSE: Final = "The approver will see the response of the read that you choose. If it changes, the write stops."
+_GROUP_HELP: Final = """\
+  2                     Use read 2 for all of these writes.
+  2; delete_*=1         Use read 2, but read 1 for the writes that match.
+  2; export_note=       Use read 2, but none for that write.
+  2(id=from, all=true)  Set an argument of the read to one of the write, a number, true, false or a "text".
+  Enter                 Choose none. You can choose later, with --pair."""
+
+
+def can_ask() -> bool:
+    """A script that pipes in its answers does not expect further questions."""
+    return bool(sys.stdin) and sys.stdin.isatty()
+
+
+def ask_about_unmarked_reads(draft: ServerDraft) -> None:
+    """A review has already asked for the mode of each tool."""
+    gaps = draft.unasked_gaps()
+    if not gaps.writes_needing_unmarked:
+        return
+    reads = gaps.unmarked_reads
+    draft.asked.update(reads)
+    if draft.is_reviewed:
+        return
+    tables = draft.tables()
+    say(f"\n{draft.name}: These tools look like reads, but the server does not mark them, so they need approval.")
+    rows = [(name, excerpt(tables[name]["description"])) for name in reads]
+    show_on_stderr(render_table(("tool", "description"), rows))
+    writes = name_list(gaps.writes_needing_unmarked, 20)
+    show_on_stderr(text_line(f"Remit needs them to show an approver what these writes replace: {writes}."))
+    say("If you answer yes, agents can call them without approval.")
+    confirmed = _confirmed_reads(reads)
+    for choice in draft.found:
+        if choice.name in confirmed:
+            draft.set_mode(choice, "read")
+
+
+def _confirmed_reads(reads: Sequence[str]) -> Sequence[str]:
+    while True:
+        answer = read_answer(_READS_QUESTION)
+        if answer.lower() in ("y", "yes"):
+            return reads
+        if answer.lower() in ("", "n", "no"):
+            return ()
+        names = answer.replace(",", " ").split()
+        unknown = [name for name in names if name not in reads]
+        if not unknown:
+            return names
+        say(f'"{unknown[0]}" is not in the list. {suggest_spelling(unknown[0], reads)}')
+
+
+def ask_about_pairs(draft: ServerDraft) -> None:
+    """Ask once about the reads that are off, and once for each of the most important groups of writes."""
+    gaps = draft.unasked_gaps()
+    if gaps.off_reads:
+        _ask_about_off_reads(draft, gaps.off_reads)
+    groups = gaps.groups[:GROUPS_MAX]
+    for number, group in enumerate(groups, 1):
+        heading = f"\n{draft.name} ({number} of {len(groups)}): No preview yet for {', '.join(group.writes)}."
+        show_on_stderr(text_line(heading, "bold"), text_line(_PURPOSE))
+        _ask_about_group(draft, group)
+
+
+def _ask_about_off_reads(draft: ServerDraft, reads: dict[str, str]) -> None:
+    say(f"\n{draft.name}: These reads are off, because settings can contain credentials.")
+    writes: dict[str, list[str]] = {}
+    for write, read in reads.items():
+        writes.setdefault(read, []).append(write)
+    rows = [(read, ", ".join(names)) for read, names in writes.items()]
+    show_on_stderr(render_table(("read", "would show"), rows))
+    say(f"Remit needs them for a preview of {pluralize(len(reads), 'write')}.")
+    say("Approvers would see their responses, and the journal would keep them. They stay off for agents.")
+    _name_consequences(draft, list(reads))
+    if confirm("Use them for previews only?", default=False):
+        draft.choose([PairChoice(write, read) for write, read in reads.items()])
+    draft.asked.update(reads)
+
+
+def _ask_about_group(draft: ServerDraft, group: WriteGroup) -> None:
+    tables = draft.tables()
+    for number, read in enumerate(group.reads[:_READS_MAX], 1):
+        say(f"{number:>3}  {_call_text(group, read)}\n       {excerpt(tables[read]['description'])}")
+    if further := group.reads[_READS_MAX:]:
+        say(f"You can also type the name of another read: {name_list(further, 20)}.")
+    if group.additions:
+        say(f"Left out unless you name them, because they seem to replace nothing: {name_list(group.additions)}.")
+    _name_consequences(draft, [*group.writes, *group.additions])
+    while (answer := read_answer(_GROUP_QUESTION)).lower() not in ("", "n", "no", "none"):
+        if answer.lower() in ("help", "?", "y", "yes"):
+            say(_GROUP_HELP)
+            continue
+        try:
+            draft.choose(_choices_in(answer, group))
+            break
+        except CommandFailed as error:
+            say(f"{error.message} {error.fix}")
+    draft.asked.update(group.writes)
+
+
+def _name_consequences(draft: ServerDraft, writes: Sequence[str]) -> None:
+    for sentence in draft.rules.consequences(writes):
+        say(sentence)
+
+
+def _call_text(group: WriteGroup, read: str) -> str:
+    """Return, for example, `get_task(id=task_id, project), without status`."""
+    fits = [fit for fit in group.fits if fit.read.name == read]
+    sources: dict[str, set[str]] = {}
+    for fit in fits:
+        for wanted, source in fit.sources:
+            sources.setdefault(wanted.path[-1], set()).add(source.path[-1])
+    passed = [name if given == {name} else f"{name}={' or '.join(sorted(given))}" for name, given in sources.items()]
+    omitted = [each.path[-1] for each in fits[0].omitted if each.path[-1] not in sources]
+    call = f"{read}({', '.join(passed)})"
+    return f"{call}, without {name_list(omitted)}" if omitted else call
+
+
+def _choices_in(answer: str, group: WriteGroup) -> list[PairChoice]:
+    """A part with a pattern wins over one for the whole group. Raises CommandFailed."""
+    general: dict[str, PairChoice] = {}
+    specific: dict[str, PairChoice] = {}
+    for part in filter(str.strip, re.findall(r'(?:"[^"]*"|[^;])+', answer.strip("'"))):
+        if "=" in part.partition("(")[0]:
+            choice = PairChoice.parse(part)
+            specific |= dict.fromkeys(_matching_writes(choice.patterns, group), choice)
+        else:
+            general = dict.fromkeys(group.writes, PairChoice.parse(f"*={part}"))
+    chosen = {write: choice for write, choice in (general | specific).items() if choice.read}
+    return [replace(choice, patterns=write, read=_read_named(choice.read, group)) for write, choice in chosen.items()]
+
+
+def _matching_writes(patterns: str, group: WriteGroup) -> list[str]:
+    names = [*group.writes, *group.additions]
+    matching = []
+    for pattern in map(str.strip, patterns.split(",")):
+        own = [name for name in names if fnmatchcase(name, pattern)]
+        if not own:
+            raise usage_error(f'"{pattern}" matches none of these writes.', suggest_spelling(pattern, names))
+        matching += own
+    return matching
+
+
+def _read_named(typed: str, group: WriteGroup) -> str:
+    by_number = {str(number): read for number, read in enumerate(group.reads[:_READS_MAX], 1)}
+    if typed.isdigit() and typed not in by_number:
+        raise usage_error(f"There is no read {typed}.", f"Type a number from 1 to {len(by_number)}.")
+    return by_number.get(typed, typed)
+
+
+def confirm_outdated_rules(draft: ServerDraft) -> None:
+    """Name the approval rules that --pair would end, while the operator can still stop. Raises CommandFailed."""
+    changed = draft.changed_tools()
+    if not draft.rules.among(changed):
+        return
+    _name_consequences(draft, changed)
+    if not confirm("Continue?", default=False):
+        raise CommandFailed("not_confirmed", "Nothing was written.", "Run this again when you are ready.")

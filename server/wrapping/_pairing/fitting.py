@@ -1,0 +1,153 @@
+"""Finds the reads that can be called with a write's arguments. Only the operator knows which one shows the write."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from itertools import takewhile
+from typing import Any
+
+from server.wrapping._pairing.arguments import Argument, Table, arguments_of
+from server.wrapping._pairing.by_name import is_getter
+from server.wrapping._pairing.by_path import Route, routes_of
+from server.wrapping._pairing.matches import constant_for, is_second_key, object_nouns, shapes_response, source_of
+from server.wrapping._pairing.signatures import Signature
+from server.wrapping._pairing.words import KEYS, phrase_of, singulars, words_of
+
+
+@dataclass(frozen=True)
+class Fit:
+    """A call of a read for a write. By the name of each argument, `values` has the write's Argument or a constant."""
+
+    write: Signature
+    read: Signature
+    values: Mapping[str, Any]
+
+    @property
+    def omitted(self) -> list[Argument]:
+        return [each for each in self.read.arguments if each.path[-1] not in self.values]
+
+    @property
+    def missing(self) -> list[str]:
+        """The arguments without which the read cannot be called."""
+        return [each.path[-1] for each in self.omitted if each.is_required and "default" not in each.schema]
+
+    @property
+    def sources(self) -> list[tuple[Argument, Argument]]:
+        """Each argument of the read that comes from the write, with the write's."""
+        given = [(wanted, self.values.get(wanted.path[-1])) for wanted in self.read.arguments]
+        return [(wanted, source) for wanted, source in given if isinstance(source, Argument)]
+
+    @property
+    def address(self) -> list[Argument]:
+        """The write's arguments that choose what the read returns."""
+        return [source for wanted, source in self.sources if wanted.is_required or source.is_required]
+
+    @property
+    def suits_every_call(self) -> bool:
+        return all(source.is_required for source in self.address)
+
+    def pair(self) -> dict[str, Any]:
+        """Return the value of the write's key `pair`."""
+        arguments: dict[str, Any] = {}
+        for wanted in self.read.arguments:
+            if (value := self.values.get(wanted.path[-1])) is None:
+                continue
+            owner = arguments.setdefault(wanted.path[0], {}) if len(wanted.path) > 1 else arguments
+            owner[wanted.path[-1]] = value.template_for(wanted) if isinstance(value, Argument) else value
+        return {"read": self.read.name, "action": "update", "raw": True, "arguments": arguments}
+
+
+class Fitter:
+    """Fits the tools of one file to each other, and parses each schema only once."""
+
+    def __init__(self, tables: Mapping[str, Table]) -> None:
+        self.tables = tables
+        self.tools = {name: _signature(name, table) for name, table in tables.items()}
+        self._routes = {route.name: route for route in routes_of(tables)}
+
+    def fit(self, write: str, read: str) -> Fit:
+        """Give the read each argument that the write has for it. Some may be missing."""
+        reader = self.tools[read]
+        writer = self.tools[write]
+        values: dict[str, Any] = {}
+        for wanted in reader.arguments:
+            if value := constant_for(wanted) or _best_source(wanted, writer, reader):
+                values[wanted.path[-1]] = value
+        values |= self._shared_path_arguments(write, read)
+        fit = Fit(writer, reader, values)
+        filters = [wanted.path[-1] for wanted, _ in fit.sources if _may_hide_object(wanted, fit)]
+        return replace(fit, values={name: value for name, value in values.items() if name not in filters})
+
+    def offers(self, write: str) -> list[Fit]:
+        """Return the reads to offer for a write, with the most specific first."""
+        reads = [name for name, table in self.tables.items() if table["mode"] == "read"]
+        fits = [self.fit(write, read) for read in reads if self._may_be_related(write, read)]
+        complete = [fit for fit in fits if not fit.missing]
+        addressed = [fit for fit in complete if fit.address]
+        reliable = [fit for fit in addressed if fit.suits_every_call]
+        # A read without arguments fits every write, so it must at least be about the same thing.
+        offered = reliable or addressed or [fit for fit in complete if _shares_noun(fit)]
+        return sorted(offered, key=lambda fit: (-len(fit.address), not is_getter(fit.read)))
+
+    def _may_be_related(self, write: str, read: str) -> bool:
+        """The `id` of `/users/{id}` is not that of `/teams/{id}`."""
+        if self.tools[write].system != self.tools[read].system:
+            return False
+        if write not in self._routes or read not in self._routes:
+            return True
+        shared = self._shared_path_arguments(write, read)
+        return len(shared) == len(self._routes[read].in_path)
+
+    def _shared_path_arguments(self, write: str, read: str) -> dict[str, Argument]:
+        """Where two paths start alike, their placeholders mean the same under any names."""
+        if write not in self._routes or read not in self._routes:
+            return {}
+        writer = self._routes[write]
+        reader = self._routes[read]
+        count = _shared_path(writer, reader).count("{}")
+        names = [each.path[-1] for each in reader.in_path[:count]]
+        return dict(zip(names, writer.in_path, strict=False))
+
+
+def fitting_reads(tables: Mapping[str, Table], write: str) -> list[str]:
+    """Return the reads that `--pair` could give a write, with the most specific first."""
+    return [fit.read.name for fit in Fitter(tables).offers(write)]
+
+
+def _signature(name: str, table: Table) -> Signature:
+    arguments = arguments_of(table)
+    if len(arguments) == 1:  # some frameworks put all arguments into one object
+        arguments = arguments_of(table, arguments[0].path[0]) or arguments
+    summary = str(table.get("description", "")).partition("\n")[0]
+    phrase = phrase_of(str(table.get("tool", name)))
+    return Signature(name, phrase, arguments, table.get("system"), singulars(words_of(summary)))
+
+
+def _best_source(wanted: Argument, write: Signature, read: Signature) -> Argument | None:
+    """In `add_subtask(id, task_id?)`, the argument that every call has names the task that changes."""
+    nouns = object_nouns(read.phrase.nouns)
+    required = replace(write, arguments=[each for each in write.arguments if each.is_required])
+    return source_of(wanted, required, nouns) or source_of(wanted, write, nouns)
+
+
+def _may_hide_object(wanted: Argument, fit: Fit) -> bool:
+    """An optional `project` says where the object is. An optional `status` would filter by the write's new value."""
+    if wanted.is_required:
+        return False
+    if shapes_response(wanted):
+        return True
+    if not is_second_key(wanted, object_nouns(fit.read.phrase.nouns)):
+        return False
+    has_other_key = any(other.words[-1] in KEYS for other, _ in fit.sources if other is not wanted)
+    return has_other_key or wanted.words[-1] not in KEYS
+
+
+def _shares_noun(fit: Fit) -> bool:
+    about_write = {*singulars(fit.write.phrase.nouns), *fit.write.described}
+    return not about_write.isdisjoint(object_nouns(fit.read.phrase.subject)[-1:])
+
+
+def _shared_path(write: Route, read: Route) -> str:
+    alike = takewhile(lambda both: both[0] == both[1], zip(write.segments, read.segments, strict=False))
+    return "/".join(segment for segment, _ in alike)
