@@ -78,6 +78,7 @@ from server.console.rendering import OperatorRequest, render_page
 from server.console.timeline import passed_checks, timeline_of
 from server.exits import CommandFailed
 from server.jobs.archive import load_saga_events
+from server.wrapping._preview_hints import preview_hints
 
 LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100
@@ -231,6 +232,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         **news,
         **opening,
         notes=notes_of(shown),
+        preview_hints=await asyncio.to_thread(preview_hints, visit.at.config, shown),
         suspension=await suspension_warning(visit.at, shown.saga.root),
         obstacle=obstacle,
         change=await change_shown(shown),

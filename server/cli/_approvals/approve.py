@@ -286,13 +286,21 @@ async def _render_proposal(
     from server.cli._access.freeze import format_restrictions
     from server.cli._approvals.view import render_approval
     from server.cli._work_undo import find_work_undo, work_document
+    from server.wrapping._preview_hints import preview_hints
 
     work = await find_work_undo(at, shown.approval.root_id)
     shown = with_undo_outlook(at, shown)
     held = approvals.freeze_delay(at, shown)
     revision = await compare_with_rejected(at, shown)
     screen = render_approval(
-        shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision, run_at_ms=run_at_ms, work=work
+        shown,
+        whole=full,
+        now_ms=at.clock.now_ms(),
+        held=held,
+        revision=revision,
+        run_at_ms=run_at_ms,
+        work=work,
+        hints=preview_hints(at.config, shown),
     )
     screen += format_restrictions(await restrictions_blocking(at, shown.saga))
     document = shown.document() | work_document(work) | ({"revises": revision.document()} if revision else {})

@@ -42,6 +42,7 @@ from server.cli.output import render_fields, text_line
 if TYPE_CHECKING:
     from server._approvals.added_steps import StepsView
     from server._approvals.search_view import SearchView
+    from server.wrapping._pairing.hints import PreviewHint
 
 _ASKS: Final = {
     "first": "to publish a new article",
@@ -69,6 +70,7 @@ def render_approval(
     revision: RevisionComparison | None = None,
     run_at_ms: int | None = None,
     work: WorkUndo | None = None,
+    hints: Iterable[PreviewHint] = (),
 ) -> list[RenderableType]:
     """Render the request. `held` is the end of a freeze window that would delay it.
 
@@ -112,6 +114,7 @@ def render_approval(
         render_fields(facts),
         *_render_reason(subject),
         *told,
+        *(text_line(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints),
         *_render_content(shown, whole=whole),
         *(_render_search(search) if search else ()),
         *(_render_revision(revision, whole=whole) if revision else ()),
