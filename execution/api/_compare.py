@@ -111,11 +111,17 @@ def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
 
 
 def describe_write(
-    ctx: Context[Any, Any], reading: Reading, sides: tuple[Any, Any] | None, *, is_saved: bool
+    ctx: Context[Any, Any],
+    reading: Reading,
+    sides: tuple[Any, Any] | None,
+    *,
+    is_saved: bool,
+    shown: tuple[Any, Any] | None = None,
 ) -> PreviewData:
     """Return the diff of an exact reading, and the warning if the write may destroy something unseen or unsaved.
 
     sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
+    shown: another layout of those values for the diff.
     Raises Unprepared if the write stores a text that a read has shortened.
     """
     from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
@@ -124,7 +130,8 @@ def describe_write(
     secrets = secrets_of(ctx.settings)
     if sides is not None and not reading.missing:
         refuse_cut_text(*sides)
-        data = replace(lost_text_fields(*sides, secrets), diff=_diff(secrets, *sides, "current (does not exist)"))
+        diff = _diff(secrets, *(shown or sides), "current (does not exist)")
+        data = replace(lost_text_fields(*sides, secrets), diff=diff)
         if sides[1] is None:
             data = data.updated(PreviewData.of(_deleted_copy(ctx, reading.value)))
     return data.with_warning(_warning(secrets, reading, is_saved=is_saved), WarningKind.LOSS)

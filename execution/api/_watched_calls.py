@@ -21,7 +21,14 @@ from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed
 from execution.api.model import Check, Compensation, Result, Step
 from execution.core._calls.attachments import opened_receipt
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.read_back import READ_BACK, UNCHANGED, without_read_back
+from execution.core._calls.read_back import (
+    LOST_VALUES,
+    NOT_SHOWN_YET,
+    READ_BACK,
+    UNCHANGED,
+    was_accepted,
+    without_read_back,
+)
 from execution.core._calls.readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core.command import StepContext
@@ -42,6 +49,8 @@ from execution.ports import Ports
 from execution.store._commands.saved_values import SavedValues, load_saved_values
 
 READ_BACK_S: Final = 10.0
+ACCEPTED_PAUSES_S: Final = (0.1, 0.2, 0.4, 0.8, 1.5, 2.0)
+"""The pauses between the reads after HTTP 202. With the reads, they must fit into READ_BACK_S."""
 _MARGIN_S: Final = 0.5
 _SEEN_MAX: Final = 1_024
 
@@ -132,13 +141,31 @@ class WatchedBinding(BoundIntent):
             return receipt if before is None else await self.settle_tool_error(ctx, before, receipt)
         ctx = _with_result(ctx, receipt)
         after = await self.watch.read(ctx)
-        if before is not None and ctx.step == self.intent.all_steps[-1].name:
+        last_step = self.intent.all_steps[-1]
+        if before is not None and ctx.step == last_step.name:
+            has_own_lookup = last_step.lookup is not None and not self.watch.recovers  # it follows the job itself
+            if was_accepted(receipt.data) and not has_own_lookup:
+                has_arrived = partial(self._has_arrived, ctx, before)
+                after = await read_until(has_arrived, self.watch, ctx, after)
+                if not has_arrived(after):
+                    return with_readings(self.as_only_accepted(ctx, receipt, before, after), after)
             receipt = self.with_differences(ctx, receipt, before, after)
         if before is not None and self.watch.recovers and self.watch.shows_write(ctx, before, after):
             if len(self._seen) >= _SEEN_MAX:
                 self._seen.clear()
             self._seen.add(step_id)
         return with_readings(receipt, after)
+
+    def _has_arrived(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:
+        """Other values than the sent ones may be a stage of the server's work. A loss is reported in any case."""
+        if is_same_state(before, after):
+            return False
+        found = self.watch.differences(ctx, before, after)
+        return READ_BACK not in found or LOST_VALUES in found
+
+    def as_only_accepted(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+        """Record that the reads after HTTP 202 did not show the write in time."""
+        return replace(receipt, data={**receipt.data, NOT_SHOWN_YET: True})
 
     def with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
         """Record that nothing changed, or that something else was stored than what was approved."""
@@ -194,6 +221,9 @@ class WatchedBinding(BoundIntent):
         if context.command_id in self._seen:
             self._seen.remove(context.command_id)
             return Present(receipt=receipt)
+        whole = whole_receipt(receipt, name, context)
+        if NOT_SHOWN_YET in whole.data:
+            return unverified
         try:
             ctx = await self.context(name, ports, context)
             saved = await saved_values(ports, context.root_id)
@@ -205,14 +235,29 @@ class WatchedBinding(BoundIntent):
             return unverified
         if before and after and not self._was_read_too_early(ctx, before, after):
             return Present(receipt=receipt)  # the new reading may include someone's later change
-        whole = opened_receipt(receipt) if receipt.sealed else context.receipts.get(name.upper(), receipt)
-        late = replace(whole, data=without_read_back(whole.data), output=receipt.output, after=found.receipt.after)
+        data = {**without_read_back(whole.data), **found.receipt.data}
+        late = replace(whole, data=data, output=receipt.output, after=found.receipt.after)
         late = replace(late, observed=found.receipt.observed)
-        return _seal_if_erasable(Present(receipt=late), context)
+        return _seal_if_erasable(Present(receipt=late, seen=found.seen), context)
 
     def _was_read_too_early(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:
         """Whether a system that lags still showed the old state, although the write must have changed it."""
         return is_same_state(before, after) and not self.watch.shows_write(ctx, before, before)
+
+
+async def read_until(is_done: Callable[[Readings], bool], watch: Watch, ctx: AnyContext, now: Readings) -> Readings:
+    """Read the objects again for a few seconds, and return the last readings. Raises Unprepared."""
+    for pause_s in ACCEPTED_PAUSES_S:
+        if is_done(now):
+            break
+        await asyncio.sleep(pause_s)
+        now = await watch.read(ctx)
+    return now
+
+
+def whole_receipt(receipt: Receipt, name: str, context: StepContext) -> Receipt:
+    """Return a step's receipt with the data that is stored apart from it."""
+    return opened_receipt(receipt) if receipt.sealed else context.receipts.get(name.upper(), receipt)
 
 
 async def saved_values(ports: Ports, root_id: str) -> SavedValues:

@@ -13,6 +13,8 @@ from execution.core._calls.read_back import (
     ALSO_LOST,
     DIFFERS,
     LOST_VALUES,
+    MERGED,
+    NOT_SHOWN_YET,
     NOT_STORED,
     NOTICE,
     PARTIAL,
@@ -30,6 +32,10 @@ from execution.proposal import CommandView, StatusMessage
 _CUT_OFF: Final = (
     "A new text stops where a read cuts the stored one, so the rest would be lost. Unless the user wants that, "
     "propose a change of only the passage that differs."
+)
+ACCEPTED: Final = "was accepted by the server"
+_NOT_SHOWN_YET: Final = (
+    "Remit's reads in the next seconds did not confirm the accepted change. The server may still make it, or fail to."
 )
 
 
@@ -50,6 +56,8 @@ def with_read_back(view: CommandView, saga: SagaState) -> CommandView:
     found = _read_back_fields(saga)
     if view.ending != "completed":
         return view
+    if not found and is_only_accepted(saga):
+        return replace(view.with_outcome(ACCEPTED), verified=False)
     if not found:
         return _with_existing(view, saga)
     was_applied = not _differs(found)
@@ -84,6 +92,8 @@ def notices_of(saga: SagaState) -> list[str]:
 
 
 def _notices(data: Mapping[str, Any]) -> Iterator[str]:
+    if NOT_SHOWN_YET in data:
+        yield _NOT_SHOWN_YET
     if NOTICE in data:
         yield str(data[NOTICE])
     if REMARK in data:
@@ -112,6 +122,16 @@ def was_stored_differently(saga: SagaState) -> bool:
     """Whether something that was approved is known not to be in the system."""
     found = _read_back_fields(saga)
     return bool(found) and _differs(found)
+
+
+def is_only_accepted(saga: SagaState) -> bool:
+    """Whether the server responded with HTTP 202, and the reads after that did not show the write."""
+    return any(NOT_SHOWN_YET in data for data in step_fields(saga))
+
+
+def was_merged(saga: SagaState) -> bool:
+    """Whether the server kept members of a list or map that the call omitted."""
+    return any(MERGED in data for data in step_fields(saga))
 
 
 def changed_nothing(saga: SagaState) -> bool:

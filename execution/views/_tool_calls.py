@@ -10,11 +10,12 @@ from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.media import Block, split_media
+from execution.core._calls.read_back import was_accepted
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR, has_tool_error, wrapped_tool_name
 from execution.core.command import SagaState
 from execution.core.states import State
 from execution.proposal import CommandView, StatusMessage
-from execution.views._read_back import notices_of
+from execution.views._read_back import ACCEPTED, notices_of, step_fields
 from execution.views.titles import undeclared_warning
 
 _ASKED: Final = "tried to ask you a question (MCP elicitation), which Remit refused"
@@ -38,7 +39,8 @@ def with_tool_result(view: CommandView, saga: SagaState) -> CommandView:
     is_unverified = bool(tool) and view.done and view.ending == "completed" and view.verified is False
     if is_unverified and returned:
         limit = "could not verify all of" if notices_of(saga) else "has not checked"
-        return view.with_outcome("ran", f"Remit {limit} the outcome, so see the tool's answer.")
+        outcome = ACCEPTED if any(map(was_accepted, step_fields(saga))) else "ran"
+        return view.with_outcome(outcome, f"Remit {limit} the outcome, so see the tool's answer.")
     if is_unverified and notices_of(saga):  # its response was lost, and a read has shown a part of the write
         return view.with_outcome("ran", "Remit could not verify all of the outcome.")
     if view.state == TOOL_ERROR and (cause := _unsupported_request(view)):

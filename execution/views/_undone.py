@@ -19,7 +19,7 @@ from execution.store._commands import registry
 from execution.store._commands.saved_values import load_saved_values
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
-from execution.views._read_back import was_stored_differently
+from execution.views._read_back import is_only_accepted, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
 
 
@@ -44,7 +44,10 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
         return view
     is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).calls if is_group(root) else [root.command_id])
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
-    if is_as_shown and _fell_short(conn, registry.load_saga(conn, undo_id)):
+    calls = _calls_of(conn, registry.load_saga(conn, undo_id))
+    if any(map(is_only_accepted, calls)):
+        reversal = "the server later accepted an undo, whose result Remit has not seen"
+    elif is_as_shown and any(map(was_stored_differently, calls)):
         reversal = "an undo later ran, but the server did not store all the earlier values"
     view = view.with_outcome(f"was carried out, and {reversal}")
     return replace(view, undone_by=undo_id, live=False)
@@ -60,9 +63,8 @@ def is_undone_as_shown(conn: Connection, catalog: Catalog, command_ids: Iterable
     return False
 
 
-def _fell_short(conn: Connection, undo: SagaState) -> bool:
-    calls = [registry.load_saga(conn, each) for each in progress_of(undo).calls] if is_group(undo.root) else [undo]
-    return any(map(was_stored_differently, calls))
+def _calls_of(conn: Connection, undo: SagaState) -> list[SagaState]:
+    return [registry.load_saga(conn, each) for each in progress_of(undo).calls] if is_group(undo.root) else [undo]
 
 
 def _own_undo(conn: Connection, root: Command, catalog: Catalog) -> str | None:

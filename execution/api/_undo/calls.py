@@ -14,10 +14,12 @@ from execution.api._restored_calls import read_for_restore
 from execution.api._saved_secrets import decrypted
 from execution.api._undo.guard import InverseOfObjects, UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
+from execution.api._watched_calls import read_until, whole_receipt
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import PreviewData, WarningKind
+from execution.core._calls.read_back import NOT_SHOWN_YET, was_accepted
 from execution.core._calls.readings import (
     CURRENT,
     STATE_UNCLEAR,
@@ -212,16 +214,30 @@ class UndoBinding(BoundIntent):
         return Absent() if is_untouched else CannotTell(code=STATE_UNCLEAR, hopeless=True)
 
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
+        is_accepted = was_accepted(whole_receipt(receipt, name, context).data)
         try:
-            _, shown = await self._read_back((await self._load(name, ports, context))[0])
+            _, shown = await self._read_back((await self._load(name, ports, context))[0], is_accepted=is_accepted)
         except Unprepared:
             shown = False
-        return Present(receipt=receipt, seen=shown)
+        if not shown:
+            return self._unverified(name, context, receipt)
+        return Present(receipt=receipt)
 
-    async def _read_back(self, ctx: UndoContext) -> tuple[Readings, bool]:
+    def _unverified(self, name: str, context: StepContext, receipt: Receipt) -> LookupResult:
+        whole = whole_receipt(receipt, name, context)
+        if not was_accepted(whole.data):
+            return Present(receipt=receipt, seen=False)
+        marked = replace(whole, data={**whole.data, NOT_SHOWN_YET: True})
+        return _seal_if_erasable(Present(receipt=marked, seen=False), context)
+
+    async def _read_back(self, ctx: UndoContext, *, is_accepted: bool = False) -> tuple[Readings, bool]:
+        """`is_accepted` means that the server has responded with HTTP 202."""
         assert self.watch is not None and self.inverse is not None
+        shows_call = partial(self.inverse.shows_call, chosen_call(ctx), ctx, ctx.before)
         now = await self.watch.read(ctx)
-        return now, self.inverse.shows_call(chosen_call(ctx), ctx, ctx.before, now)
+        if is_accepted:
+            now = await read_until(shows_call, self.watch, ctx, now)
+        return now, shows_call(now)
 
 
 def _added_lines(ctx: UndoContext) -> str:

@@ -53,6 +53,7 @@ from execution.store._commands.registry import load_saga
 from execution.store._commands.saved_values import load_saved_values
 from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
+from execution.views._read_back import is_only_accepted
 from execution.views.titles import command_title
 
 if TYPE_CHECKING:
@@ -386,6 +387,8 @@ def require_success(saga: SagaState) -> None:
         raise undo_refusal("The command did not succeed, so there is nothing to undo.", NOTHING_TO_UNDO)
     if has_tool_error(saga):
         raise undo_refusal("The tool returned an error, so Remit does not know what it changed.")
+    if is_only_accepted(saga):
+        raise undo_refusal("The server only accepted the call, and Remit has not seen what it changed.")
     if is_erased(saga):
         raise undo_refusal("The command's arguments were erased or archived.")
 

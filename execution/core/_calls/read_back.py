@@ -23,11 +23,22 @@ NOTICE: Final = "remit_notice"
 """Sentences that the write's own code adds to the command's status."""
 REMARK: Final = "remit_remark"
 """Like NOTICE, for what casts no doubt on the write."""
+MERGED: Final = "remit_merged"
+"""The names of the lists and maps in which the server kept members that the call omitted, as text."""
+ACCEPTED_FIELD: Final = "http_status"
+"""Records a 202 response."""
+NOT_SHOWN_YET: Final = "remit_not_shown_yet"
+"""Marks such a write if the reads after it did not show it in time."""
 PARTIAL: Final = "remit_partial"
 """Marks the result of a write that took effect without a request that must follow it."""
 UNFINISHED: Final = "unfinished"
 """In such a result, a sentence that says what is missing."""
-_FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST_VALUES)
+_FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST_VALUES, MERGED)
+
+
+def was_accepted(data: Mapping[str, Any]) -> bool:
+    """Whether the server has said that it will make the write later."""
+    return data.get(ACCEPTED_FIELD) == 202
 
 
 def without_read_back(data: Mapping[str, Any]) -> dict[str, Any]:

@@ -42,7 +42,7 @@ from execution.views._changed_objects import (
     names_to_look_up,
     normalize,
 )
-from execution.views._read_back import notices_of, was_stored_differently
+from execution.views._read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
 from server._history.audit.entry import Entry, Match, system_name
 from server._history.audit.query import AuditQuery
 from server._history.audit.values import value_entries
@@ -226,6 +226,8 @@ def _reservation(saga: SagaState, view: CommandView) -> str:
         return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
     if was_stored_differently(saga):
         return " ".join(["The system did not store everything as it was approved.", *notices_of(saga)])
+    if is_only_accepted(saga) or was_merged(saga):
+        return " ".join(notices_of(saga))
     return ""
 
 

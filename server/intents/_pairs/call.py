@@ -72,6 +72,11 @@ class PairedCall:
         """The HTTP method. A tool has none."""
         return (self.tool.declaration.steps[0].request or "").partition(" ")[0]
 
+    @property
+    def may_merge(self) -> bool:
+        """Whether the server may keep the members that a sent list or map omits."""
+        return not self.pair.confirmed and self.method != "PUT"
+
     @cached_property
     def schema(self) -> Mapping[FieldPath, SchemaField]:
         with suppress(ValueError):

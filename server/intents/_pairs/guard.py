@@ -13,6 +13,7 @@ from execution.core._calls.readings import Reading
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.table import PairTable
 from server.intents._pairs.terms import Terms
+from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import ID_KEYS, plain_name, values_at
 from server.intents.declared._fields.steady import steady, without_relative_times
 from server.intents.declared._fields.times import parse_time
@@ -163,6 +164,11 @@ def _is_measure(value: Any) -> bool:
 def value_digest(label: str, value: Any) -> str:
     """Return the short digest that a page signs for one value."""
     return Reading.of([label, value]).digest[:_DIGEST_CHARS]
+
+
+def digests_in_any_spelling(values: Mapping[str, Any]) -> set[str]:
+    """Return digests that are the same whether the server returns IDs as numbers or as texts."""
+    return {value_digest(label, each) for label, value in values.items() for each in spellings(value, label)}
 
 
 def changed_labels(values: Mapping[str, Any], signed: Collection[str]) -> list[str]:

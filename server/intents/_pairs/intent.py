@@ -13,7 +13,7 @@ from typing import Any, Final, cast
 from execution.api._restored_calls import has_only_placeholders, read_for_restore
 from execution.api._undo.calls import UndoBinding
 from execution.api._watch import WatchedIntent
-from execution.api._watched_calls import WatchedBinding, with_readings
+from execution.api._watched_calls import WatchedBinding, whole_receipt, with_readings
 from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.model import Check, Compensation, Intent, Step
@@ -31,7 +31,6 @@ from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import name_of
 from server.intents._pairs.observation import with_observation
 from server.intents._pairs.preview import preview_call
-from server.intents._pairs.read_back import whole_receipt
 from server.intents._pairs.shifted_parts import require_same_part
 from server.intents._pairs.state import NAME, ObjectState
 from server.intents._pairs.table import Tool
@@ -188,6 +187,11 @@ class _PairedBinding(WatchedBinding):
         remark = f"{_STORED_DESPITE_ERROR} {found.receipt.data.get(REMARK, '')}".rstrip()
         data = {**found.receipt.data, REMARK: remark}
         return replace(found.receipt, data=data, output=receipt.output)
+
+    def as_only_accepted(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+        if not is_same_state(before, after):
+            receipt = with_observation(receipt, self.watch.read_back(ctx, before, after), ctx)
+        return super().as_only_accepted(ctx, receipt, before, after)
 
     def with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
         """Unlike an exact read, a pair's can look as before although something that it does not show has changed."""

@@ -12,16 +12,17 @@ from execution.api._undo.compiler import outlook_of
 from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
 from execution.catalog import UndoOutlook
-from execution.core._calls.readings import CURRENT, Reading, Readings
+from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_state
 from execution.core._calls.shown_values import AS_SHOWN, ON_REQUEST
 from execution.core.outcomes import require_value
 from execution.engine._rollback_promises import NOT_READ, Footprint
 from server.intents._pairs.call import PairedCall, paired_call
-from server.intents._pairs.restore import inexact_reason, listed, plan_restore, unknown_content
+from server.intents._pairs.restore import inexact_reason, plan_restore, unknown_content
 from server.intents._pairs.state import ROUND_TRIP, ObjectState
 from server.intents._pairs.table import Tool
+from server.intents._pairs.unsent import needing_replacement
+from server.intents.declared._fields.labels import listed
 from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._renames import RENAMED
 from server.intents.declared.expressions import BadValue, Scope, condition_holds, render_templates
 from server.intents.declared.operations import DeclaredContext, DeclaredOperation
 from server.intents.declared.schema import Declaration, UndoTable, WriteTable
@@ -44,6 +45,10 @@ class PairInverse:
     @cached_property
     def _declared(self) -> list[UndoTable]:
         return [entry for pair in self.tool.pairs for entry in pair.undo if entry.is_remote]
+
+    @property
+    def _undoes_parts(self) -> bool:
+        return any(pair.undo and (pair.part or pair.raw) for pair in self.tool.pairs)
 
     @cached_property
     def tables(self) -> list[WriteTable]:
@@ -85,7 +90,16 @@ class PairInverse:
         plan, limits = self._choose_calls(state)
         if plan.refusal or (state.call.pair.confirmed and not limits):
             return outlook_of(plan)
+        if plan.calls == (_OWN_TOOL,) and (labels := needing_replacement(state)):
+            limits = [*limits, f"If the server merges {listed(labels)}, the undo may be refused or incomplete."]
         return UndoOutlook(kind="final", note=" ".join(filter(None, [ON_REQUEST, plan.note, *limits])))
+
+    def is_declared(self, state: ObjectState) -> bool:
+        """Whether the undo consists of calls that the pair declares."""
+        if not state.call.pair.undo:
+            return False
+        plan, _ = self._choose_calls(state)
+        return not plan.refusal and plan.calls != (_OWN_TOOL,)
 
     def _choose_calls(self, state: ObjectState) -> tuple[InversePlan, list[str]]:
         """Return the plan, and sentences on what it does not put back."""
@@ -108,10 +122,12 @@ class PairInverse:
         return InversePlan(calls=(_OWN_TOOL,), note=note, refusal=restore.refusal), restore.limits
 
     def obstacle(self, before: Readings, after: Readings) -> str:
+        if self._undoes_parts and is_same_state(before, after):
+            return "The read showed no change after the call, so Remit cannot tell what an undo must put back."
         if after[ROUND_TRIP].digest == Reading.of(True).digest:
             return ""
         if after[CURRENT].is_absent:
-            return f"{RENAMED} Only a new call can change it back."
+            return "The object is no longer at the path of this call. Only a new call can change that."
         return "After the write, Remit could not confirm the values that were sent, so it cannot rely on the read."
 
     def footprint(self, args: Any) -> Footprint:
@@ -149,7 +165,7 @@ class PairInverse:
         now = self.state(ctx.args, after)
         if earlier is None or now is None:
             return False
-        if now.item is None or earlier.item is None or earlier.is_deletion:
+        if now.item is None or earlier.item is None or earlier.is_deletion or earlier.is_part:
             return before[CURRENT].digest == after[CURRENT].digest
         if index != _OWN_TOOL:
             return earlier.written_values == now.written_values
@@ -184,6 +200,8 @@ def _refusal(state: ObjectState, chosen: Sequence[UndoTable], *, has_calls: bool
         return f"Remit cannot create the {noun} again."
     if not has_calls and state.item is None:
         return f"The {noun} did not exist before."
+    if not has_calls and state.is_part:
+        return "Remit cannot tell which values this call replaces."
     return inexact_reason(state)
 
 

@@ -9,6 +9,7 @@ from weakref import WeakKeyDictionary
 from execution.core._plans.projection import Projection, active_projection
 from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
+from server.intents._pairs.unsent import values_left
 
 _PREVIEWED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str, str], list[ObjectState]]]()
 _NAME_START_CHARS: Final = 20
@@ -45,7 +46,8 @@ def after_earlier_calls(state: ObjectState, place: str) -> EarlierCalls:
         elif earlier.is_unpredicted:
             loose |= {*labels, NAME_LABEL}
         else:
-            written = {label: each for label, each in earlier.after.items() if label in labels or state.is_deletion}
+            left = values_left(earlier, before)
+            written = {label: each for label, each in left.items() if label in labels or state.is_deletion}
             before |= written
             loose |= written.keys() if isinstance(state.item, dict) else labels
             loose |= state.declared_values.keys()  # such as a version

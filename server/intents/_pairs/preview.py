@@ -25,13 +25,14 @@ from execution.text._plurals import plural
 from execution.views.titles import shorten_title
 from server.intents._pairs import wording
 from server.intents._pairs.call import BODY, PairedCall
-from server.intents._pairs.guard import value_digest
+from server.intents._pairs.guard import digests_in_any_spelling, value_digest
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
 from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.responses import FAILED, NotShown
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents._pairs.surroundings import location_labels
+from server.intents._pairs.unsent import diff_sides, unsent_notes
 from server.intents._pairs.watch import PLANNED, PairWatch, not_readable
 from server.intents.declared._fields.references import plain_name, title_of, values_at
 from server.intents.declared._outlook import outlook_json
@@ -176,7 +177,7 @@ def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
     values = dict(state.guarded_with_name)
     if follows_other_calls(state):  # one of them may rename it
         values.pop(NAME_LABEL, None)
-    digests = [value_digest(label, value) for label, value in sorted(values.items())]
+    digests = sorted(digests_in_any_spelling(values))
     return PreviewData(
         title=_title(state),
         guard_terms=state.call.terms.to_document(),
@@ -187,6 +188,7 @@ def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
 
 def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
     _refuse_uncompared_cut_text(state.call, list(state.unread.values()), ctx)
+    state = state.under(replace(state.call.terms, has_declared_undo=inverse.is_declared(state)))
     readings = state.readings()
     reading = readings[CURRENT]
     earlier = after_earlier_calls(state, ctx.place)
@@ -196,7 +198,8 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
         action=_action(state, earlier),
         caution="; ".join(wording.cautions(state, earlier)),
     )
-    changes = ChangeList((change,), is_complete=page is None, notes=tuple(wording.notes(state, earlier)))
+    notes = (*wording.notes(state, earlier), *unsent_notes(state, earlier.before, secrets_of(ctx.settings)))
+    changes = ChangeList((change,), is_complete=page is None, notes=notes)
     is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
     preview = replace(
         _shown_values(state, earlier, reading, ctx),
@@ -225,7 +228,10 @@ def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, c
     if state.is_part:
         return describe_object(ctx, before)
     item = replace(reading, value=reading.value and reading.value["item"])
-    return describe_write(ctx, item, (before, state.for_diff(state.after)), is_saved=True)
+    # The risks are those of a server that replaces the values, however the diff is laid out.
+    replacement = (before, state.for_diff(state.after))
+    old, new = diff_sides(state, earlier.before, secrets_of(ctx.settings))
+    return describe_write(ctx, item, replacement, is_saved=True, shown=(state.for_diff(old), state.for_diff(new)))
 
 
 def _as_json(changes: ChangeList, ctx: DeclaredContext) -> str:

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from execution.api._deleted_copy import deleted_copy
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.attachments import opened_receipt
 from execution.core._calls.read_back import (
     ALSO_LOST,
     DIFFERS,
@@ -19,14 +18,14 @@ from execution.core._calls.read_back import (
     SHOWN_OTHERWISE,
     STORED,
 )
-from execution.core._calls.readings import CURRENT, Readings
-from execution.core.command import StepContext
-from execution.core.outcomes import Receipt
+from execution.core._calls.readings import CURRENT, Readings, is_same_state
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.guard import WHOLE
-from server.intents._pairs.restore import listed
 from server.intents._pairs.side_effects import SideEffects, has_gained_content, side_effects
 from server.intents._pairs.state import OBJECT, ObjectState
+from server.intents.declared._fields.labels import listed
+from server.intents.declared._fields.members import has_kept_members, has_sent_members, is_explained_by_merge, omissions
+from server.intents.declared._fields.merges import merge_result
 from server.intents.declared._fields.references import is_empty
 from server.intents.declared._renames import RENAMED
 from server.intents.declared._stored_values import is_withheld, stored_text
@@ -57,11 +56,17 @@ class ReadBack:
         now = self.now
         if now is None or self._vanished():
             return False
-        if now.shows_write:
+        if now.shows_write or self._has_deleted_all or self._shows_merged_write(now):
             return True
         if now.is_part and not now.is_other_object and self.earlier is not None:
             return has_gained_content(self.earlier, now)
         return False
+
+    @property
+    def _has_deleted_all(self) -> bool:
+        """Whether the whole object is gone after a call that its pair takes for the deletion of a part."""
+        is_gone = self.after[CURRENT].is_absent and not self.before[CURRENT].is_absent
+        return is_gone and self.call.deletes_something
 
     def differences(self, ctx: DeclaredContext) -> dict[str, str]:
         """Return the fields of the step's result. With READ_BACK or NOTICE, the write is not verified."""
@@ -75,9 +80,15 @@ class ReadBack:
             return self._about_deletion(now)
         if now.item is None and self.call.pair.raw:
             return {NOTICE: f"After the call, `{self.call.pair.read}` found nothing."}
+        if self._has_deleted_all:
+            return {NOTICE: f"The server no longer shows the {noun}."}
         if now.item is None:
             return {} if self.before[CURRENT].is_absent else {NOTICE: f"{RENAMED} Remit cannot undo this."}
         found = self._about_written_fields(now, ctx)
+        if merged := self._merged(now):
+            other_notice = found.get(NOTICE, "")
+            found |= merge_result(merged, secrets_of(ctx.settings))
+            found[NOTICE] = f"{found[NOTICE]} {other_notice}".rstrip()
         self._add_side_effects(found, ctx)
         secrets = secrets_of(ctx.settings)
         for sentence in found.keys() & {NOTICE, REMARK}:
@@ -86,6 +97,9 @@ class ReadBack:
 
     def _about_deletion(self, now: ObjectState) -> dict[str, str]:
         noun = self.call.pair.noun
+        if not (now.shows_write or now.lasting_ids or is_same_state(self.before, self.after)):
+            cause = f"The call may have emptied or reset the {noun}, or another may have moved there."
+            return {NOTICE: f"The server now shows other content at this address. {cause}"}
         if not now.shows_write:
             return {NOTICE: f"The server still showed the {noun} afterwards."}
         is_explained = self.earlier is None or not self.call.unexplained_options(self.earlier.item)
@@ -96,10 +110,11 @@ class ReadBack:
     def _about_written_fields(self, now: ObjectState, ctx: DeclaredContext) -> dict[str, str]:
         if self.call.pair.raw:
             return {NOTICE: _NOT_PREDICTED}
-        differing = [each for each in now.compared if not each.shows_sent]
+        merged = self._merged(now)
+        differing = [each for each in now.compared if not (each.shows_sent or each.label in merged)]
         stored = {each.label: each.before for each in differing if not is_withheld(each.label, each.sent, each.stored)}
         stored |= dict.fromkeys(self._vanished())
-        stored |= self._kept_by_merge(now)
+        stored |= {label: value for label, value in self._kept_by_merge(now).items() if label not in merged}
         if stored:
             finding = DIFFERS if self.is_exact else SHOWN_OTHERWISE
             return {READ_BACK: finding, STORED: stored_text(stored, secrets_of(ctx.settings))}
@@ -119,16 +134,34 @@ class ReadBack:
         return [each.label for each in self.earlier.compared if not is_empty(unread.get(each.path))]
 
     def _kept_by_merge(self, now: ObjectState) -> dict[str, Any]:
-        """Return the fields that still have members which the page showed as removed."""
+        """Return the fields that still have members which the call omitted."""
         if self.earlier is None:
             return {}
-        removed = {each.label: each.removed_members for each in self.earlier.compared}
+        earlier = {each.label: each for each in self.earlier.compared}
         kept = {}
         for each in now.compared:
-            earlier_members = removed.get(each.label, {})
-            if any(earlier_members.get(path) == value for path, value in each.removed_members.items()):
-                kept[each.label] = each.stored
+            old = earlier.get(each.label)
+            if old and has_kept_members(omissions(old.before, old.after), omissions(each.before, each.after)):
+                # A list that equals the sent one has kept nothing, however the server spells its members.
+                is_replaced = each.shows_sent and all(one.is_in_list for one in omissions(each.before, each.after))
+                if not is_replaced:
+                    kept[each.label] = each.before
         return kept
+
+    def _merged(self, now: ObjectState) -> list[str]:
+        """Return those of these fields that are no sign of a failure."""
+        if self.earlier is None or not self.call.may_merge:
+            return []
+        earlier = self.earlier.before
+        kept = self._kept_by_merge(now)
+        fields = (each for each in now.compared if each.label in kept)
+        return [each.label for each in fields if is_explained_by_merge(earlier[each.label], each.after, each.before)]
+
+    def _shows_merged_write(self, now: ObjectState) -> bool:
+        """Whether the object has gained the sent members, next to others."""
+        if self.earlier is None or now.is_other_object or not self._merged(now):
+            return False
+        return _has_sent_values(now) and not _has_sent_values(self.earlier)
 
     def side_effects(self) -> SideEffects | None:
         """Return None if the whole object was not saved, for example because it is too large."""
@@ -163,6 +196,8 @@ class ReadBack:
             return
         if others := [label for label in effects.changed if label not in effects.lost]:
             found[REMARK] = f"Besides what was approved, {listed(others)} changed."
+        if effects.cleared:
+            found[REMARK] += f" The server cleared {listed(effects.cleared)}, which may follow from the change."
         self.add_losses(found, effects.lost, ctx)
 
     def add_losses(self, found: dict[str, str], lost: dict[str, Any], ctx: DeclaredContext) -> None:
@@ -176,9 +211,8 @@ class ReadBack:
         found.update(deleted_copy(ctx, self.earlier.item))
 
 
-def whole_receipt(receipt: Receipt, name: str, context: StepContext) -> Receipt:
-    """Return a step's receipt with the data that is stored apart from it."""
-    return opened_receipt(receipt) if receipt.sealed else context.receipts.get(name.upper(), receipt)
+def _has_sent_values(state: ObjectState) -> bool:
+    return all(each.shows_sent or has_sent_members(each.before, each.after) for each in state.compared)
 
 
 def _whole_state(call: PairedCall, readings: Readings) -> ObjectState | None:

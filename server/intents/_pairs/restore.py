@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
-from execution.text._plurals import list_first
-from execution.views.titles import shorten_title
 from server.intents._pairs.call import LEFT_OUT, PairedCall, with_value
 from server.intents._pairs.state import ObjectState
+from server.intents._pairs.unsent import instructions
+from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.references import is_empty, plain_name, snake_case
 from server.intents.declared._fields.times import DATE
 from server.intents.declared._fields.values import WrittenField
@@ -20,8 +19,6 @@ from server.intents.declared._renames import MAY_RENAME
 from server.intents.declared._schema_fields import FieldPath
 from server.intents.declared.expressions import nested_strings
 
-_NAMES_MAX: Final = 6
-_NAME_CHARS_MAX: Final = 40
 _CUT_CHARS_MIN: Final = 80
 """A shorter text that ends with an ellipsis was probably written that way."""
 _MASK: Final = re.compile(
@@ -41,23 +38,16 @@ class Restore:
     refusal: str = ""
 
 
-def listed(names: Iterable[str], limit: int = _NAMES_MAX) -> str:
-    """Name some fields in a sentence."""
-    return list_first([f"`{shorten_title(name, _NAME_CHARS_MAX)}`" for name in names], limit)
-
-
 def inexact_reason(state: ObjectState) -> str:
     """Return why the values that were read must not be written back, or an empty string."""
     if state.is_partial:
         return "Remit has read only part of the list."
-    if state.is_part:
-        return "Remit cannot tell which values this call replaces."
     if losses := state.call.losses:
         return f"The server's read does not show all of {listed(losses)}."
     if converted := [each.label for each in state.match.fields if each.is_converted]:
         return f"The server shows {listed(converted)} in another form than the write takes."
     values = {each.label: each.stored for each in state.match.fields if not each.is_reference}
-    for label, value in (state.before if state.is_deletion else values).items():
+    for label, value in (state.before if state.is_deletion or state.is_part else values).items():
         if any(_looks_altered(text) for _, text in nested_strings(value)):
             return f"The server seems to mask or shorten {listed([label])}."
     return ""
@@ -117,6 +107,8 @@ def _obstacle(state: ObjectState) -> str:
     call = state.call
     if any(call.is_required(path) and call.is_condition(path, value) for path, value in state.match.unread.items()):
         return "The tool needs the object's version, which the write changes."
+    if names := instructions(state):
+        return f"The call sends {listed(names)} with each member, and Remit does not know what an undo must send there."
     address = {plain_name(each) for each in call.identity.values() if isinstance(each, str)}
     for each in state.compared:
         is_name = plain_name(each.label).endswith(("name", "title", "slug", "key", "path"))

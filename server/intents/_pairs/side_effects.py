@@ -9,10 +9,12 @@ from typing import Any, Final
 
 from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.state import ObjectState
-from server.intents.declared._fields.references import identity_of, is_empty, plain_name
+from server.intents.declared._fields.numeric_ids import with_ids_as
+from server.intents.declared._fields.references import identity_of, is_empty, plain_name, snake_case
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.times import parse_time
 from server.intents.declared._fields.values import WrittenField
+from server.intents.declared._schema_fields import FieldPath
 
 _KEYWORD: Final = re.compile(r"\S{1,40}( [A-Z]\S{0,20})?")
 """One word, or two in capitals such as "Won't Do"."""
@@ -21,10 +23,14 @@ _EVIDENCE_CHARS_MIN: Final = 3
 
 @dataclass
 class SideEffects:
-    """`changed` names all other fields that differ. `lost` has the earlier values of those that lost data."""
+    """`changed` names all other fields that differ. `lost` has the earlier values of those that lost data.
+
+    cleared: the fields that have no value any more, which may follow from the write.
+    """
 
     changed: list[str] = field(default_factory=list)
     lost: dict[str, Any] = field(default_factory=dict)
+    cleared: list[str] = field(default_factory=list)
 
 
 def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
@@ -36,13 +42,19 @@ def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
     ignored = [*earlier.call.pair.ignore]
     before = _other_fields(earlier.item, written, ignored)
     after = _other_fields(now.item, written, ignored)
-    judge = _LossJudge(earlier)
+    judge = _LossJudge(earlier, now)
     for label in sorted(before.keys() | after.keys()):
-        if before.get(label) == after.get(label) or label in earlier.call.terms.unguarded:
+        old = with_ids_as(str, before.get(label), label)
+        new = with_ids_as(str, after.get(label), label)
+        if old == new or label in earlier.call.terms.unguarded:
             continue
         found.changed.append(label)
-        if judge.is_loss(before.get(label), after.get(label), is_input=judge.is_free_input(label)):
+        is_own_field = isinstance(earlier.item, dict) and label in earlier.item
+        path = (label,) if is_own_field else tuple(label.split(".", 1))
+        if judge.is_loss(path, old, new, is_input=judge.is_free_input(label)):
             found.lost[label] = before[label]
+        elif is_empty(new):
+            found.cleared.append(label)
     return found
 
 
@@ -63,10 +75,12 @@ def _other_fields(item: Any, written: list[WrittenField], ignored: list[str]) ->
 class _LossJudge:
     """Tells lost data from what follows from the write itself."""
 
-    def __init__(self, earlier: ObjectState) -> None:
+    def __init__(self, earlier: ObjectState, now: ObjectState) -> None:
         changed = [each for each in earlier.match.fields if not each.shows_sent]
         self._call = earlier.call
         self._changes_state = any(map(_is_change_of_state, changed))
+        self._now = now.item
+        self._state_words = {word for each in filter(_is_change_of_state, changed) for word in _words_for_state(each)}
         self._changes_time = any(parse_time(each.sent) is not None for each in changed)
         self._replaced = {str(leaf) for each in changed for leaf in leaves(each.stored) if isinstance(leaf, str)}
         self._has_cleared_text = any(isinstance(each.stored, str) and is_empty(each.sent) for each in changed)
@@ -77,7 +91,7 @@ class _LossJudge:
         inputs = (path for path, each in self._call.schema.items() if path and not each.choices)
         return any(plain_name(path[-1]) == name for path in inputs)
 
-    def is_loss(self, before: Any, after: Any, *, is_input: bool) -> bool:
+    def is_loss(self, path: FieldPath, before: Any, after: Any, *, is_input: bool) -> bool:
         if is_empty(before) or isinstance(before, bool):
             return False
         if isinstance(before, list):
@@ -86,17 +100,31 @@ class _LossJudge:
             if isinstance(after, dict) and identity_of(before) != identity_of(after):
                 return False  # it refers to another object now
             members = after if isinstance(after, dict) else {}
-            return any(self.is_loss(value, members.get(name), is_input=is_input) for name, value in before.items())
+            return any(
+                self.is_loss((*path, name), value, members.get(name), is_input=is_input)
+                for name, value in before.items()
+            )
         if not is_empty(after) or self._mirrors_write(before):
             return False
-        return is_input or not self._follows_from_transition(before)
+        return is_input or not self._follows_from_transition(path, before)
 
-    def _follows_from_transition(self, cleared: Any) -> bool:
+    def _follows_from_transition(self, path: FieldPath, cleared: Any) -> bool:
         """Reopening a ticket clears its resolution, and who closed it when. A new due date clears a reminder's."""
         if parse_time(cleared) is not None:
             return self._changes_state or self._changes_time
         is_keyword = not isinstance(cleared, str) or _KEYWORD.fullmatch(cleared) is not None
-        return self._changes_state and is_keyword
+        return self._changes_state and is_keyword and self._is_field_of_server(path)
+
+    def _is_field_of_server(self, path: FieldPath) -> bool:
+        """Such a field stays as an empty one, or is named after the state. Any other may be one that a person added."""
+        if not self._state_words.isdisjoint(snake_case(path[-1]).split("_")):
+            return True
+        value = self._now
+        for name in path:
+            if not isinstance(value, dict) or name not in value:
+                return False
+            value = value[name]
+        return True
 
     def _mirrors_write(self, value: Any) -> bool:
         """Whether it only repeated a value that the call replaces, as `assignee` repeats the first of `assignees`."""
@@ -113,6 +141,11 @@ def _is_change_of_state(written: WrittenField) -> bool:
         return True
     values = (sent, written.stored)
     return all(isinstance(each, str) and re.fullmatch(r"[a-z_-]{2,30}|[A-Z_]{2,30}", each) for each in values)
+
+
+def _words_for_state(written: WrittenField) -> tuple[str, str]:
+    """For `state = "closed"`, return the words of `state_reason` and `closed_by`."""
+    return snake_case(written.label), snake_case(str(written.stored))
 
 
 def _dropped_members(before: list[Any], after: Any) -> list[Any]:

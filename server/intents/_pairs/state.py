@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -14,7 +14,9 @@ from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
+from server.intents._pairs.naming import name_of
 from server.intents._pairs.terms import Terms
+from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import (
     ID_KEYS,
     as_list,
@@ -163,7 +165,9 @@ class ObjectState:
     @property
     def identity(self) -> str:
         values = self.lasting_ids | self._guarded_location
-        return value_digest(IDS_LABEL, values) if values else ""
+        if not values:
+            return ""
+        return value_digest(IDS_LABEL, _as_signed(IDS_LABEL, values, {self.call.terms.identity}))
 
     @property
     def _guarded_location(self) -> dict[str, Any]:
@@ -215,7 +219,8 @@ class ObjectState:
             values[label if values.get(label, value) == value else f"{label} "] = value
         if ids := self.lasting_ids or self._steady_ids:
             values[IDS_LABEL] = ids
-        return values | self._guarded_location
+        values |= self._guarded_location
+        return {label: _as_signed(label, value, call.terms.digests) for label, value in values.items()}
 
     @property
     def _steady_ids(self) -> dict[str, Any]:
@@ -280,9 +285,20 @@ class ObjectState:
         """Whether the read holds the written fields, so that their earlier values can be put back."""
         if self.shows_write and all(each.is_round_trip for each in self.compared):
             return True
+        if self.call.terms.has_declared_undo and (self.is_deletion or not self._may_be_other_object()):
+            return True  # the author of the undo has said how to put them back
         if self.is_other_object or not self.compared:
             return False
         return all(each.is_round_trip or self._was_respelled(each) for each in self.compared)
+
+    def _may_be_other_object(self) -> bool:
+        """An object that did not exist had its address as its name on the page."""
+        if self.is_other_object:
+            return True
+        if self.item is None or not self.guarded_name:
+            return False
+        names = (self.guarded_name, name_of(self.call, None))
+        return self.call.terms.digests.isdisjoint(value_digest(NAME_LABEL, name) for name in names)
 
     def _was_respelled(self, written: WrittenField) -> bool:
         """Whether the field has moved since the page, as when `tomorrow` is stored as a date."""
@@ -298,6 +314,13 @@ class ObjectState:
         if needs_all or not isinstance(self.item, dict):
             return self.item
         return {name: self.item[name] for each in fields for name in each.sources}
+
+
+def _as_signed(label: str, value: Any, digests: Collection[str]) -> Any:
+    """Return the value as its page had it, if only the spelling of its IDs differs."""
+    if not digests or value_digest(label, value) in digests:
+        return value
+    return next((each for each in spellings(value, label) if value_digest(label, each) in digests), value)
 
 
 def _readable(value: Any, arguments: Sequence[str] = ()) -> Any:

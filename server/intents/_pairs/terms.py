@@ -25,6 +25,7 @@ class Terms:
     identity: the digest of those values and the object's lasting IDs, or empty if it has neither.
     list_length: how many members the list had in which the object was found.
     conditions: the arguments that Remit adds to the write, by their paths.
+    has_declared_undo: the page has promised the calls of the pair's `undo`.
     digests: one for each guarded value. They tell which values have changed.
     """
 
@@ -38,6 +39,7 @@ class Terms:
     identity: str = ""
     list_length: int = 0
     conditions: Mapping[str, Any] = field(default_factory=dict)
+    has_declared_undo: bool = False
     digests: frozenset[str] = frozenset()
 
     @staticmethod
@@ -62,6 +64,8 @@ class Terms:
         document["location"] = list(self.location)
         if not self.location:  # release 0.9.0 signed its terms without this key
             del document["location"]
+        if not self.has_declared_undo:
+            del document["has_declared_undo"]
         del document["is_former"]
         del document["digests"]  # they have their own field, which plans compare
         return document

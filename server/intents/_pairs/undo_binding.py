@@ -10,12 +10,12 @@ from _remit.error_codes import ErrorCode
 from execution.api._saved_secrets import protected_readings
 from execution.api._undo.calls import UndoBinding
 from execution.api._watch import UndoContext
-from execution.api._watched_calls import saved_values
+from execution.api._watched_calls import saved_values, whole_receipt
 from execution.api.calls import AnyContext, WrappedRequest
 from execution.api.model import Check, Compensation, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.attachments import SEALED, seal_receipt
-from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK, REMARK
+from execution.core._calls.read_back import DIFFERS, NOT_SHOWN_YET, NOTICE, READ_BACK, REMARK, was_accepted
 from execution.core._calls.readings import Readings, from_document, to_document
 from execution.core.command import StepContext
 from execution.core.outcomes import FailureClass, LookupResult, Present, Receipt, Unprepared
@@ -23,9 +23,9 @@ from execution.core.request import Prepared
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.observation import with_observation
-from server.intents._pairs.read_back import ReadBack, whole_receipt
-from server.intents._pairs.restore import listed
+from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.watch import PairWatch
+from server.intents.declared._fields.labels import listed
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,17 +70,21 @@ class PairedUndoBinding(UndoBinding):
 
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
         """A server can ignore a value, above all an empty one. The status then says so."""
+        whole = whole_receipt(receipt, name, context)
+        is_accepted = was_accepted(whole.data)
         try:
             ctx, _, _ = await self._load(name, ports, context)
-            now, is_shown = await self._read_back(ctx)
+            now, is_shown = await self._read_back(ctx, is_accepted=is_accepted)
             saved = await saved_values(ports, context.root_id)
         except Unprepared:
-            return Present(receipt=receipt, seen=False)
+            return self._unverified(name, context, receipt)
         if name != context.params["steps"][-1]:
             return Present(receipt=receipt, seen=is_shown)
 
-        found = self._remaining_differences(ctx, now)
-        if not is_shown:
+        found: dict[str, Any] = self._remaining_differences(ctx, now)
+        if is_accepted and not is_shown:
+            found = {NOT_SHOWN_YET: True}
+        elif not is_shown:
             found[READ_BACK] = DIFFERS
         before_undo = from_document(saved.before)
         self._add_losses(found, ctx, before_undo, now)
@@ -91,7 +95,6 @@ class PairedUndoBinding(UndoBinding):
 
         if NOTICE in found:
             found[NOTICE] = mask_secrets(found[NOTICE], secrets_of(ctx.settings))
-        whole = whole_receipt(receipt, name, context)
         differing = replace(whole, data={**whole.data, **found}, observed=receipt.observed)
         if SEALED in context.params:
             differing = seal_receipt(differing, context.params)

@@ -10,9 +10,13 @@ from execution.text._lost_text import describe_loss
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.restore import listed
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.terms import UNGUARDED_MAX
+from server.intents._pairs.unsent import only_named
+from server.intents.declared._fields.labels import listed
+from server.intents.declared._fields.members import omissions
+from server.intents.declared._fields.merges import may_remove
+from server.intents.declared._fields.values import WrittenField
 
 _VALUE_CHARS_MAX: Final = 100
 _WHOLE_TEXT: Final = (
@@ -37,7 +41,8 @@ def warnings(state: ObjectState) -> Iterator[str]:
     if call.terms.is_waived:
         unguarded = listed(call.terms.unguarded, UNGUARDED_MAX)
         yield f"As an approver asked, Remit does not guard {unguarded}. An edit there may be lost."
-    if state.is_part and call.pair.confirmed:  # whoever signed a rule for this pair has counted on its undo
+    if state.is_part and call.pair.confirmed and not call.terms.has_declared_undo:
+        # whoever signed a rule for this pair has counted on its undo
         yield "Remit cannot show or put back what this call replaces."
 
 
@@ -77,10 +82,15 @@ def cautions(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
         if isinstance(before, str) and isinstance(after, str) and not each.label.endswith("base64"):
             if loss := describe_loss(before, after):
                 yield f"in {listed([each.label])}, it {loss}"
+        elif state.call.may_merge and not each.is_reference and (caution := may_remove(each.label, before, after)):
+            yield caution
         elif isinstance(before, list) and isinstance(after, list):
             kept = set(map(str, after))
             if lost := sum(str(member) not in kept for member in before if not isinstance(member, dict)):
-                yield f"it removes {lost:,} of {len(before):,} from {listed([each.label])}"
+                verb = "may remove" if state.call.may_merge else "removes"
+                yield f"it {verb} {lost:,} of {len(before):,} from {listed([each.label])}"
+    if omitted := only_named(state):
+        yield f"it may reset the fields that it does not send: {listed(omitted, UNGUARDED_MAX)}"
 
 
 def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
@@ -110,7 +120,7 @@ def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
         yield _WHOLE_TEXT
     elif _replaces_unconfirmed_text(state):
         yield _SERVERS_VERSION
-    if may_merge := [each.label for each in state.compared if each.removed_members]:
+    if may_merge := [each.label for each in state.compared if _shows_guessed_removal(state.call, each)]:
         yield f"The diff removes the members of {listed(may_merge)} that the call omits. Some servers keep them."
 
 
@@ -122,6 +132,13 @@ def _about_response(state: ObjectState, earlier: EarlierCalls) -> str:
         return f"{read} finds nothing now.{guard} {unread}"
     empty = ", which is empty" if state.item == "" else ""
     return f"This is the response of {read}{empty}. {unread}"
+
+
+def _shows_guessed_removal(call: PairedCall, written: WrittenField) -> bool:
+    omitted = list(omissions(written.before, written.after))
+    if not call.may_merge:
+        return any(not each.is_in_list for each in omitted)
+    return any(written.is_reference or not each.looks_like_patch for each in omitted)
 
 
 def declared_values(state: ObjectState) -> Iterator[str]:

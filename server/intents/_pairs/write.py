@@ -9,11 +9,11 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.request import Prepared
 from server.intents._pairs.call import PairedCall, with_value
-from server.intents._pairs.guard import changed_labels, value_digest
+from server.intents._pairs.guard import changed_labels, digests_in_any_spelling
 from server.intents._pairs.responses import NotShown
-from server.intents._pairs.restore import listed
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PairWatch, not_readable
+from server.intents.declared._fields.labels import listed
 from server.intents.declared._watch import CHANGED
 from server.intents.declared.operations import DeclaredContext
 
@@ -39,7 +39,7 @@ async def _require_same_object(watch: PairWatch, call: PairedCall, ctx: Declared
         state, _ = await watch.fetch_patiently(call, ctx)
     except NotShown as error:
         raise not_readable(error) from None
-    present = {value_digest(label, value) for label, value in state.guarded_with_name.items()}
+    present = digests_in_any_spelling(state.guarded_with_name)
     if state.item is None or not call.terms.digests <= present:
         raise changed_since_page(state, ctx)
 

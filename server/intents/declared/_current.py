@@ -12,16 +12,17 @@ from execution.api._compare import compare, describe_write, edit_digest, own_res
 from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._calls.changes import ChangeList
+from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.readings import CURRENT, Reading
+from execution.core._calls.signed_changes import PLAIN_KIND
 from execution.core._plans.projection import active_projection
 from execution.core._plans.same_finding import is_same_result
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
 from server.intents.declared._call_warnings import with_warnings
-from server.intents.declared._declared_changes import changes_field, named_changes, value_change
+from server.intents.declared._declared_changes import changes_field, merge_caution, named_changes, value_change
 from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
 from server.intents.declared._partial_lists import PageReading, partial_list
 from server.intents.declared._planned_reads import planned_objects, read_as_planned
@@ -86,6 +87,9 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     result = compare(ctx, value, proposed, unreadable=response.is_error and not is_missing)
     page = partial_list(current, response, value)
     signed = ctx.results.get(ctx.step)
+    if caution := merge_caution(declaration, value, proposed):
+        change = Change(kind=PLAIN_KIND, name="", action=ChangeAction.CHANGE, caution=caution)
+        result = own_result(ctx, {**result.data, **changes_field(ctx, ChangeList((change,)))})
     steady = _steady_digest(current, value, proposed)
     if steady and signed is None:
         result = own_result(ctx, replace(PreviewData.of(result.data), steady_digest=steady).stored())

@@ -57,9 +57,16 @@ def value_change(declaration: Declaration, scope: Scope, reading: Reading, sides
     elif reading.is_absent and not current.proposes_from_state:
         action = ChangeAction.CREATE
     is_text = isinstance(before, str) and isinstance(after, str) and not reading.missing
-    caution = describe_loss(before, after) if is_text else ""
+    caution = describe_loss(before, after) if is_text else merge_caution(declaration, before, after)
     name = object_name(current, scope)
     return ChangeList((Change(kind=_kind(current), name=name, action=action, caution=caution),))
+
+
+def merge_caution(declaration: Declaration, stored: Any, sent: Any) -> str:
+    """Return what a PATCH may remove if its server does not merge, or an empty string."""
+    from server.intents.declared._fields.merges import patch_caution  # only workers get here
+
+    return patch_caution(declaration, stored, sent)
 
 
 def moves_of(declaration: Declaration) -> dict[str, str]:

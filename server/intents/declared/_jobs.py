@@ -14,8 +14,6 @@ from typing import Final
 from server.intents.declared.expressions import Expression, Scope, condition_holds, root_names
 from server.intents.declared.schema import LookupTable, WriteTable
 
-ACCEPTED_FIELD: Final = "http_status"
-"""The result field that records a 202 response."""
 _STATUS_FIELDS: Final = ("status", "state", "phase")
 _PENDING: Final = re.compile(r"pending|queued|waiting|start(ed|ing)|running|processing|in.?progress|requires_action")
 _FAILED: Final = re.compile(r"failed|failure|error(ed)?|cancell?ed|aborted|timed.?out")

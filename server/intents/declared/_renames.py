@@ -11,7 +11,7 @@ from server.intents.declared.expressions import BadValue, Scope, evaluate, rende
 from server.intents.declared.schema import Declaration
 
 MAY_RENAME: Final = "It seems to rename the object, and Remit cannot undo it if the object's path changes."
-RENAMED: Final = "The object is no longer at the path of this call, so it may have been renamed or moved."
+RENAMED: Final = "The object is no longer at the path of this call, so it may have been renamed, moved or deleted."
 
 
 def has_left_path(declaration: Declaration, before: Readings, after: Readings) -> bool:

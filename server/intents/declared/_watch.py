@@ -97,8 +97,18 @@ class DeclaredWatch:
             return {}
         if current is not None and current.save and (proposed := self.sides(ctx, before[CURRENT])[1]) is not None:
             stored = comparable(current, after[CURRENT].value)
-            return stored_instead(comparable(current, proposed), stored, secrets_of(ctx.settings))
+            return self._compare_with_sent(ctx, before[CURRENT].value, comparable(current, proposed), stored)
         return {READ_BACK: DIFFERS} if self.recovers and not missing_value(before) else {}
+
+    def _compare_with_sent(self, ctx: DeclaredContext, earlier: Any, sent: Any, stored: Any) -> Mapping[str, str]:
+        from server.intents.declared._fields.merges import merge_result, merged_fields  # only workers get here
+
+        secrets = secrets_of(ctx.settings)
+        merged = merged_fields(self.declaration, earlier, sent, stored)
+        if not merged:
+            return stored_instead(sent, stored, secrets)
+        others = {name: value for name, value in sent.items() if name not in merged}
+        return merge_result(merged, secrets) | stored_instead(others, stored, secrets)
 
     def shows_write(self, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
         return self.holds(self.declaration.state_lookup or "`false`", ctx, before, after)

@@ -15,6 +15,7 @@ from execution.api._watch import UndoContext
 from execution.api.calls import LAG_S, WrappedRequest
 from execution.api.model import KEY_LIFETIME_S, Context, Result
 from execution.api.redaction import secrets_of
+from execution.core._calls.read_back import ACCEPTED_FIELD
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -29,7 +30,7 @@ from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from server.intents.declared._bodies import ASCII_JSON
-from server.intents.declared._jobs import ACCEPTED_FIELD, JobProgress, JobRules, starts_job
+from server.intents.declared._jobs import JobProgress, JobRules, starts_job
 from server.intents.declared._probes import is_up
 from server.intents.declared._undo_nulls import with_earlier_nulls
 from server.intents.declared.expressions import (

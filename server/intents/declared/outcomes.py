@@ -16,7 +16,7 @@ from adapters.upstream.responses import parse_json as parse_json
 from execution.api.model import Result
 from execution.api.redaction import contains_secret, safe_fields
 from execution.core._calls.media import ToolOutput
-from execution.core._calls.read_back import REMARK
+from execution.core._calls.read_back import ACCEPTED_FIELD, REMARK
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
 from server.intents.declared import _jobs
@@ -102,8 +102,8 @@ def _success_outcome(
     if any(evaluate(write.result_fields[name], scope) in (None, "") for name in _needed_by_lookup(write)):
         return Lost(code="result_id_missing")
     fields = write.result_fields if outcome == "success" else write.result
-    if scope["status"] == 202 and write.lookup:
-        fields = {_jobs.ACCEPTED_FIELD: "status", **fields}
+    if scope["status"] == 202:
+        fields = {ACCEPTED_FIELD: "status", **fields}
     return Landed(receipt=result_of(fields, scope, scope["key"], secrets).receipt())
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -26,7 +25,7 @@ from server.intents.declared._fields.steady import identities, is_content, is_un
 from server.intents.declared._fields.times import is_same_time
 from server.intents.declared._schema_fields import FieldPath
 
-_NOT_SENT: Final = "(not sent: the server keeps or resets it)"
+NOT_SENT: Final = "(not sent: the server keeps or resets it)"
 _KEYWORDS: Final = re.compile(r"(.*_)?(state|status|priority|visibility|type|colou?r)")
 _SHORT_VALUE: Final = re.compile(r"[^\n<>&]{1,40}")
 
@@ -101,7 +100,7 @@ class WrittenField:
             return True
         if isinstance(self.sent, str) and isinstance(self.stored, str) and self.is_keyword:
             return self.sent.lstrip("#").casefold() == self.stored.lstrip("#").casefold()
-        return _includes(self._ordered(self.stored), self._ordered(self.sent))
+        return includes(self._ordered(self.stored), self._ordered(self.sent))
 
     @property
     def is_round_trip(self) -> bool:
@@ -147,13 +146,6 @@ class WrittenField:
             return [identity_of(member), handle]
         return identity_of(member)
 
-    @cached_property
-    def removed_members(self) -> dict[FieldPath, Any]:
-        """The members of a stored object that the sent one omits. A server that merges the two keeps them."""
-        if self.is_reference or self.is_omitted:
-            return {}
-        return dict(_omitted_members(self.stored, self.sent, ()))
-
     @property
     def guarded(self) -> Any:
         """The stored value as release 0.8.0 compared it. Waiting commands and `current` reads depend on its digest."""
@@ -168,14 +160,14 @@ class WrittenField:
     @property
     def before(self) -> Any:
         if not self.is_reference:
-            return self._ordered(_without_descriptors(self.stored, self.sent))
+            return self._ordered(without_descriptors(self.stored, self.sent))
         names = list(map(self._describe, as_list(self.stored)))
         return sorted(names, key=str) if isinstance(self.stored, list) else names[0]
 
     @property
     def after(self) -> Any:
         if self.is_omitted:
-            return _NOT_SENT
+            return NOT_SENT
         if not self.is_reference or is_empty(self.sent):
             return self._ordered(self.sent)
         names = [self._describe(kept) if (kept := self._member_for(each)) else each for each in as_list(self.sent)]
@@ -228,7 +220,7 @@ class WrittenField:
         return f"{title} ({handle})" if title else handle
 
 
-def _without_descriptors(stored: Any, sent: Any) -> Any:
+def without_descriptors(stored: Any, sent: Any) -> Any:
     """Leave out what only describes a value, as `id` and `type` do in `{"id": "a", "type": "url", "url": "…"}`."""
     if not (isinstance(stored, dict) and isinstance(sent, dict) and sent):
         return stored
@@ -240,18 +232,6 @@ def _without_descriptors(stored: Any, sent: Any) -> Any:
     return kept
 
 
-def _omitted_members(stored: Any, sent: Any, path: FieldPath) -> Iterator[tuple[FieldPath, Any]]:
-    if not (isinstance(stored, dict) and isinstance(sent, dict)):
-        return
-    if path and values_at(stored, ID_KEYS):  # the call refers to another object, which has its own fields
-        return
-    for name, value in _without_descriptors(stored, sent).items():
-        if name in sent:
-            yield from _omitted_members(value, sent[name], (*path, name))
-        elif not is_empty(value):
-            yield (*path, name), value
-
-
 def _is_handle_object(value: Any) -> bool:
     return isinstance(value, dict) and len(value) == 1 and bool(values_at(value, (*ID_KEYS, *HANDLE_KEYS)))
 
@@ -260,14 +240,14 @@ def _looks_like_id(value: Any) -> bool:
     return re.fullmatch(r"-?[\d.]+|(?=.*\d)[\w:-]{16,}", str(value)) is not None
 
 
-def _includes(stored: Any, sent: Any) -> bool:
+def includes(stored: Any, sent: Any) -> bool:
     """A server may add members to an object, trim a text, and spell a number or a time in its own way."""
     if is_empty(stored) or is_empty(sent):
         return is_empty(stored) and is_empty(sent)
     if isinstance(stored, dict) and isinstance(sent, dict):
-        return all(_includes(stored.get(name), value) for name, value in sent.items())
+        return all(includes(stored.get(name), value) for name, value in sent.items())
     if isinstance(stored, list) and isinstance(sent, list):
-        return len(stored) == len(sent) and all(map(_includes, stored, sent))
+        return len(stored) == len(sent) and all(map(includes, stored, sent))
     if isinstance(stored, str) and isinstance(sent, str):
         return stored.strip().splitlines() == sent.strip().splitlines() or is_same_time(stored, sent)
     first, second = (parse_json(each) if isinstance(each, str) else each for each in (stored, sent))

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core._calls.read_back import LOST_VALUES, NOTICE, READ_BACK
+from execution.core._calls.read_back import LOST_VALUES, MERGED, NOTICE
 from server.intents._pairs import wording
 from server.intents._pairs.guard import value_digest
 from server.intents._pairs.planned import EarlierCalls
@@ -55,8 +55,8 @@ def test_a_wrapped_value_is_shown_and_put_back_bare():
 def test_members_that_a_server_keeps_are_announced_and_not_verified():
     before = {"data": {"a": 1, "b": 2}}
     state = saved(call_with({"data": {"a": 5}}), before)
-    assert "Some servers keep them" in "".join(wording.notes(state, EarlierCalls(state.before)))
-    assert READ_BACK in read_back({"data": {"a": 5}}, before, {"data": {"a": 5, "b": 2}})
+    assert "may remove 1 member" in "".join(wording.cautions(state, EarlierCalls(state.before)))
+    assert list(read_back({"data": {"a": 5}}, before, {"data": {"a": 5, "b": 2}})) == [MERGED, NOTICE]
     assert read_back({"data": {"a": 5}}, before, {"data": {"a": 5}}) == {}
 
 

@@ -93,7 +93,7 @@ async def test_a_loss_beyond_the_page_is_reported_and_the_earlier_object_is_kept
         assert (planned["state"], planned["verified"], "`labels`" in planned["say_to_user"]) == ("SUCCESS", False, True)
 
         tracker.edit(2, other={"resolution": "Fixed"})
-        tracker.set(edits_during_write={"2": {"other": {}}})
+        tracker.set(edits_during_write={"2": {"other": {"resolution": None}}})
         done = await agent.run(*update(2, state="closed"))
         assert (done["verified"], "`resolution`" in done["say_to_user"]) == (True, True), done
 
