@@ -16,6 +16,7 @@ from execution.core._calls.requests import NamedRequest
 from execution.core._plans.references import Reference
 from execution.core._plans.selection import Selected
 from execution.core.kinds import kind_of
+from execution.text._phrases import join_phrases, phrase
 
 NOBODY: Final = "nobody"
 """The value of `WaitingFor.who` when no person has to act."""
@@ -444,7 +445,7 @@ class StatusMessage:
 
     def text(self, name: str) -> str:
         """Return the whole message about the command with this name."""
-        return f"{self.subject(name)} {self.after_subject()}"
+        return phrase("{subject} {rest}", subject=self.subject(name), rest=self.after_subject())
 
     def subject(self, name: str) -> str:
         """Return the message up to and including the name."""
@@ -452,12 +453,12 @@ class StatusMessage:
 
     def predicate(self) -> str:
         """Return the rest of the first sentence."""
-        return ", ".join((self.outcome, *self.reservations)) + "."
+        return phrase("{clauses}.", clauses=join_phrases((self.outcome, *self.reservations), ", "))
 
     def after_subject(self) -> str:
         """Return everything after the name, which is the same for every reader."""
         parts = (self.predicate(), *self.details, self.activity, self.outage, *self.notes)
-        return " ".join(filter(None, parts))
+        return join_phrases(parts)
 
     def with_notes(self, *notes: str) -> StatusMessage:
         """Add sentences at the end."""
@@ -589,7 +590,7 @@ class CommandView:
 
     def with_notes(self, *notes: str) -> CommandView:
         """Add sentences at the end of `say_to_user`. Empty ones are left out."""
-        said = " ".join(filter(None, (self.say_to_user, *notes)))
+        said = join_phrases((self.say_to_user, *notes))
         return replace(self, message_parts=self.message_parts.with_notes(*notes), say_to_user=said)
 
     def with_failures(self, *notes: str) -> CommandView:

@@ -1523,6 +1523,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "server.console._layout.wording": {
         "ago": "format_time_ago",
         "clock": "format_zoned_time",
+        "format_message": "remit._compat.messages:format_message",
         "kind": "review_kind_title",
         "lasting": "format_duration",
         "link": "render_link",
@@ -1533,7 +1534,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "state": "state_badge",
         "step": "step_label",
         "time": "render_time",
-        "told": "format_message",
+        "told": "remit._compat.messages:format_message",
         "tone": "state_css_class",
         "took": "format_short_duration",
     },

@@ -163,7 +163,12 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.tracing": ("execution.core.command:Command",),
     "execution.views.articles": ("execution.sagas.publishing._site.take_over:check_take_over",),
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store._commands.acts:"),
-    "execution.views.review_case": ("execution.core._calls.readings:STATE_UNCLEAR",),
+    "execution.views.outages": ("execution.text.timestamps:format_timestamp",),
+    "execution.views.review_case": (
+        "execution.core._calls.readings:STATE_UNCLEAR",
+        "execution.text.timestamps:format_timestamp",
+    ),
+    "execution.views.wait_reason": ("execution.text.timestamps:format_timestamp",),
     "execution.views.search": (
         "execution.core._calls.attachments:AGENT_REASON",
         "execution.core._calls.attachments:REQUEST_ID",
@@ -277,7 +282,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.console.pages": (
         "server._repair.review_answers:answers_of",
         "server._repair.review_answers:question_of",
-        "server._repair.review_answers:without_step_name as name_the_call",
+        "remit._compat.messages:name_the_call",
         "remit._compat.review_summary:review_summary",
         "execution.store._commands.acts:recent",
         "server._access.signing:act_json",

@@ -26,6 +26,7 @@ from execution.proposal import CommandView, ProgressView, StatusMessage
 from execution.store._commands.registry import load_saga
 from execution.store._objects.undone import is_whole_undo, undos_of
 from execution.store.connection import Connection
+from execution.text._phrases import phrase, with_review_hint
 from execution.views._read_back import was_stored_differently
 
 _MEASURED_BATCHES: Final = 20
@@ -129,7 +130,7 @@ def _activity(view: CommandView, progress: Progress, shown: ProgressView) -> str
     if view.state in IN_DOUBT:
         return "Remit is checking whether one more batch was written."
     if view.state == State.NEEDS_REVIEW:
-        return "An administrator must review it: `remit review ls`."
+        return with_review_hint("An administrator must review it")
     if view.ending is not None:
         return "It stops after the current batch."
     if view.state == Blocker.HELD:
@@ -138,7 +139,7 @@ def _activity(view: CommandView, progress: Progress, shown: ProgressView) -> str
         return _describe_time_left(shown.seconds_left)
     if progress.waiting_for and view.state == State.RUNNING:
         return f"It is waiting for {progress.waiting_for}."
-    return f"It is waiting for {view.waiting_for.what}." if view.waiting_for else ""
+    return phrase("It is waiting for {what}.", what=view.waiting_for.what) if view.waiting_for else ""
 
 
 def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> CommandView:

@@ -58,11 +58,20 @@ def describe_reversibility(calls: Sequence[CallView]) -> str:
     """Say how much of a plan could be undone. An undo is never undone, so there is nothing to say about it."""
     if is_undo(calls):
         return ""
-    limited = sum(call.has_limited_undo for call in calls)
-    if not limited:
-        return _describe_missing_undos(calls, promises_rest=True)
-    doubt = f"An undo may not restore everything of {limited:,} {plural('call', limited)}."
-    return f"{doubt} {_describe_missing_undos(calls, promises_rest=False)}".rstrip()
+    doubts = []
+    if limited := sum(call.has_limited_undo for call in calls):
+        doubts.append(f"An undo may not restore everything of {limited:,} {plural('call', limited)}.")
+    if any(map(_sends_for_good, calls)):
+        doubts.append("An undo does not recall what the added steps send.")
+    return " ".join([*doubts, _describe_missing_undos(calls, promises_rest=not doubts)]).rstrip()
+
+
+def _sends_for_good(call: CallView) -> bool:
+    if not call.added_steps:
+        return False
+    from execution.core._plans.added_steps import StepsPreview  # most sites have no added steps
+
+    return not all(step.is_harmless for step in StepsPreview.of(call.added_steps).steps)
 
 
 def _describe_missing_undos(calls: Sequence[CallView], *, promises_rest: bool) -> str:

@@ -17,6 +17,7 @@ from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.proposal import CommandView
+from execution.text._phrases import OffPage, phrase
 from execution.views._change_lists import count_changes, signed_changes
 from execution.views.messages import WORKING
 
@@ -58,7 +59,8 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
     if view.error_code == TOO_LARGE:
         view = view.with_outcome("was refused, and nothing was changed", TOO_LARGE_MESSAGE)
     else:
-        view = view.with_outcome(f"was refused with {view.error_code}, and nothing was changed")
+        code = OffPage(f" with {view.error_code}")  # a page quotes the system's message instead
+        view = view.with_outcome(phrase("was refused{code}, and nothing was changed", code=code))
     return replace(view, next_action="fix_input", revision_advice=_CORRECT)
 
 

@@ -13,6 +13,7 @@ from execution.proposal import CommandView
 from execution.store._commands import registry
 from execution.store._objects.same_object import Unfinished, overwritten_among, unfinished_on_same_object
 from execution.store.connection import Connection
+from execution.text._phrases import Quotation, join_phrases
 from execution.text._plurals import and_more
 from execution.views.titles import command_title
 
@@ -56,11 +57,12 @@ def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished |
         other = saga.root
         is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
         kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
-        title = command_title(saga)
+        title = Quotation(f"“{command_title(saga)}”")
         advice = "If only one of them is wanted, reject the other."
         if _share_only_title(root, [other]):
             advice = "They may be separate jobs, or one may replace the other."
-        notes.append(f"{kind} is also waiting {_relation(root, [other])}: “{title}” ({other.command_id}). {advice}")
+        opening = f"{kind} is also waiting {_relation(root, [other])}:"
+        notes.append(join_phrases((opening, title, f"({other.command_id}).", advice)))
     if len(others) > _NAMED_MAX:
         notes.append(f"In all, {len(others)} other proposals are waiting {_relation(root, others)}.")
     return notes

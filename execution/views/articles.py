@@ -22,6 +22,7 @@ from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text._article_advice import NOT_A_DRAFT
+from execution.text._phrases import with_review_hint
 from execution.views._kept_drafts import kept_draft_note
 from execution.views.presenter import Findings, Presenter
 from execution.views.titles import SPOKEN_CHARS_MAX, shorten_title, undone_noun
@@ -183,7 +184,7 @@ class ArticlePresenter(Presenter):
         rows = self.saga.members
         if root.phase is Phase.PRE_PIVOT and "public_at" in _shown_to_approver(self.saga, "revision"):
             waits = "Approval moves it to the proposed URL."
-            review = "An administrator must review this: `remit review ls`." if root.human_review_required else ""
+            review = with_review_hint("An administrator must review this") if root.human_review_required else ""
             after = review or ("" if root.ending else waits)
             return StatusMessage("was made public by someone who published its draft in WordPress", activity=after)
         if not root.is_terminal:

@@ -8,6 +8,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._host_obstacles import HOST_ADVICE
 from execution.core.command import SagaState, parse_params
 from execution.core.states import State
+from execution.text._phrases import StepName, join_phrases
 
 _REDIRECT: Final = (
     "The server redirected the request, and Remit does not follow redirects. "
@@ -87,7 +88,7 @@ def causes_of(saga: SagaState) -> tuple[str, ...]:
     is_custom = "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
     causes = _CAUSES | (_CAUSES_OF_OWN_INTENTS if is_custom else {})
     found = (
-        f"{row.command_type} got {code}. {causes.get(code, '')}".rstrip()
+        join_phrases((StepName(row.command_type), f"got {code}.", causes.get(code, "")))
         for row in saga.members
         if row.state is not State.SUCCESS
         for code in (*(attempt.code for attempt in saga.attempts_of(row.command_id)[-1:]), row.error_code)

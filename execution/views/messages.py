@@ -14,6 +14,7 @@ from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, Blocker, EffectClass, Phase, RejectionReason, State
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
+from execution.text._phrases import OffPage, join_phrases, phrase, step_names, timestamp, with_review_hint
 from execution.text.timestamps import format_timestamp
 from execution.views.articles import CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import uncompensated_steps
@@ -58,7 +59,7 @@ _REJECTIONS: Final = {
 
 WORKING: Final = "Remit is working on it."
 _NOT_ELSEWHERE: Final = "Do not propose it elsewhere."
-_LOOK: Final = "An administrator must review a finding: `remit review ls`."
+_LOOK: Final = with_review_hint("An administrator must review a finding")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,7 +110,7 @@ def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
 
 def outage_sentences(waiting: WaitingFor) -> str:
     """Say which unavailable system Remit waits for, and whether someone has to act."""
-    return f"Remit is waiting for {waiting.what}. {waiting.advice}".rstrip()
+    return join_phrases((phrase("Remit is waiting for {what}.", what=waiting.what), waiting.advice))
 
 
 def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
@@ -169,7 +170,7 @@ def _verification_time_clause(saga: SagaState, told: MessageFacts) -> str:
     """Date the claim, because the external system may have changed since."""
     pivot = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
     assert pivot.verified_at_ms is not None, "what is proven was verified"
-    return f"Last checked at {format_timestamp(pivot.verified_at_ms)}."
+    return phrase("Last checked at {time}.", time=timestamp(pivot.verified_at_ms))
 
 
 def _pivot_succeeded(saga: SagaState) -> bool:
@@ -179,7 +180,7 @@ def _pivot_succeeded(saga: SagaState) -> bool:
 
 def _reconciliation_message(word: str) -> str:
     if word == State.NEEDS_REVIEW:
-        return "An administrator must check: `remit review ls`."
+        return with_review_hint("An administrator must check")
     return "Remit is checking." if word in IN_DOUBT else "The request has no recorded response yet."
 
 
@@ -187,9 +188,10 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     saga = presenter.saga
     notes = []
     if told.overtaken:
-        notes.append(f"No {' and no '.join(told.overtaken)} is on record: it was {told.past} already.")
+        steps = step_names(told.overtaken, " and no ")
+        notes.append(phrase("No {steps} is on record: it was {past} already.", steps=steps, past=told.past))
     if told.given_up:
-        notes.append(f"An administrator skipped these steps: {', '.join(told.given_up)}.")
+        notes.append(phrase("An administrator skipped these steps: {steps}.", steps=step_names(told.given_up)))
     notes.append(finding)
     if presenter.is_only_accepted():
         return _accepted_message(told).with_failures(*notes)
@@ -221,7 +223,8 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
         return StatusMessage(lead="It is not known whether", outcome="took effect", details=(closed, advice, left))
     why = _ENDINGS.get(root.ending or "", f"It failed before it could be {past}.")
     if root.ending == "failed" and root.error_code:
-        why = f"It failed with the error {root.error_code}; see `remit why {root.command_id}`."
+        hint = OffPage(f"; see `remit why {root.command_id}`")
+        why = phrase("It failed with the error {code}{hint}.", code=root.error_code, hint=hint)
     explained = _REJECTIONS.get(root.error_code or "") or presenter.explain(root.error_code)
     why = told.problems[0] if told.problems else explained or why
     return StatusMessage(f"was not {'repeated' if presenter.repeat_condition() else past}", (why, left))
@@ -230,13 +233,13 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
 def _uncompensated_note(saga: SagaState) -> str:
     """Name the steps whose effects were not compensated."""
     left = uncompensated_steps(saga)
-    return f"The effect of {', '.join(left)} was not undone and remains." if left else ""
+    return phrase("The effect of {steps} was not undone and remains.", steps=step_names(left)) if left else ""
 
 
 def _with_activity(message: StatusMessage, presenter: Presenter, told: MessageFacts) -> StatusMessage:
     """Add what is happening now."""
     if told.unknown:
-        checking = f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is checking."
+        checking = phrase("The outcome of {steps} is not known yet; Remit is checking.", steps=step_names(told.unknown))
         return replace(message, activity=checking, outage=told.outage)
     if obstacle := _describe_open_step(presenter, told):
         return replace(message, activity=obstacle)
@@ -253,9 +256,12 @@ def _describe_open_step(presenter: Presenter, told: MessageFacts) -> str:
     if told.review:
         causes = (presenter.explain(review.cause) for review in saga.reviews if review.closed_at_ms is None)
         why = next(filter(None, causes), "")
-        return f"An administrator must review step {', '.join(told.review)}: `remit review ls`. {why}".strip()
-    if pending := ", ".join(row.command_type for row in saga.members if row.is_pending):
-        return f"The external system has accepted {pending} and has not finished it. Remit keeps checking."
+        request = phrase("An administrator must review step {steps}", steps=step_names(told.review))
+        return join_phrases((with_review_hint(request), why))
+    if pending := step_names(row.command_type for row in saga.members if row.is_pending):
+        return phrase(
+            "The external system has accepted {steps} and has not finished it. Remit keeps checking.", steps=pending
+        )
     return ""
 
 
@@ -263,13 +269,14 @@ def _describe_wait(presenter: Presenter, told: MessageFacts) -> str:
     saga = presenter.saga
     it, waits = ("The remaining work", "The remaining work is waiting") if told.proven else ("It", "It is waiting")
     lost = f" {presenter.approval_note()}".rstrip()
+    waits_for = phrase("{waits} for {what}.", waits=waits, what=told.awaited)
     waiting: dict[str, str] = {
         Blocker.AWAITING_APPROVAL: (f"{waits} for {describe_awaited_approvers(saga)}.{lost}"),
         Blocker.HELD: f"{it} is paused.",
         Blocker.AWAITING_AUTHORIZATION: f"{waits} for an administrator's authorization.",
-        Blocker.SCHEDULED: f"{waits} for {told.awaited}.",
-        Blocker.AWAITING_TURN: f"{waits} for {told.awaited}.",
-        Blocker.LOCKED: f"{waits} for {told.awaited}.",
+        Blocker.SCHEDULED: waits_for,
+        Blocker.AWAITING_TURN: waits_for,
+        Blocker.LOCKED: waits_for,
         Blocker.FINDING_OPEN: _LOOK,
         State.COMPENSATING: "Its preparation is being undone.",
     }

@@ -6,6 +6,7 @@ from execution.core import nested
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, CompensationState, State
 from execution.proposal import NestedSagaView
+from execution.text._phrases import StepName, join_phrases, phrase, step_names
 from execution.views.summary import NOT_RUN
 
 _OUTCOMES: dict[str, str] = {State.COMPENSATED: " and was rolled back", State.COMPENSATING: " and is being rolled back"}
@@ -31,9 +32,10 @@ def failure_sentences(saga: SagaState) -> list[str]:
     sentences = []
     for child, cause in nested.failed_nested_sagas(saga).items():
         error, outcome = cause.error_code or "abandoned", _OUTCOMES.get(_nested_saga_state(saga, child), "")
-        sentences.append(f'The "{child.name}" part failed at {cause.command_type} ({error}){outcome}.')
+        failure = phrase('The "{part}" part failed at {step}', part=child.name, step=StepName(cause.command_type))
+        sentences.append(join_phrases((failure, f"({error}){outcome}.")))
         if left := [row.command_type for row in child.rows(saga) if row.compensation_state is CompensationState.FAILED]:
-            sentences.append(f"The effect of {', '.join(left)} was not undone and remains.")
+            sentences.append(phrase("The effect of {steps} was not undone and remains.", steps=step_names(left)))
     return sentences
 
 

@@ -23,7 +23,7 @@ from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.outcomes import IN_PROGRESS
 from execution.proposal import NOBODY, CommandView, WaitingFor
-from execution.text.timestamps import format_timestamp
+from execution.text._phrases import phrase, timestamp
 from execution.views.causes import explain_transport_error
 
 TELL_USER_AFTER_S: Final = 300.0
@@ -65,8 +65,9 @@ def waiting_for_system(saga: SagaState, definition: SagaDefinition[Any] | None) 
 
 def describe_wait(system: str, code: str | None, since_ms: int, next_try_ms: int | None) -> str:
     """Return the system with its condition, as it follows "waiting for"."""
-    next_try = f"next try at {format_timestamp(next_try_ms)}" if next_try_ms else "trying now"
-    return f"{system} ({describe_outage(code)} since {format_timestamp(since_ms)}; {next_try})"
+    next_try = phrase("next try at {time}", time=timestamp(next_try_ms)) if next_try_ms else "trying now"
+    outage = phrase("{condition} since {time}", condition=describe_outage(code), time=timestamp(since_ms))
+    return phrase("{system} ({outage}; {next_try})", system=system, outage=outage, next_try=next_try)
 
 
 def with_outage_advice(view: CommandView) -> CommandView:

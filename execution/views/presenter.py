@@ -12,6 +12,7 @@ from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass, ReviewKind, State, Verdict
 from execution.proposal import StatusMessage
 from execution.store.connection import Connection
+from execution.text._phrases import phrase, step_names
 from execution.views.titles import SPOKEN_CHARS_MAX, command_title, quoted_title, shorten_title
 
 Findings = tuple[Mapping[str, str], ...]
@@ -95,8 +96,8 @@ class Presenter:
 
     def gaps(self) -> tuple[str, ...]:
         """Return clauses about other steps that qualify a verified success."""
-        names = ", ".join(row.command_type for row in self.accepted_steps())
-        return (f"except for {names} (accepted, not verified)",) if names else ()
+        names = step_names(row.command_type for row in self.accepted_steps())
+        return (phrase("except for {names} (accepted, not verified)", names=names),) if names else ()
 
     def caveat(self) -> str:
         """Return the clause that replaces "and verified", or an empty string."""

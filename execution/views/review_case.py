@@ -15,7 +15,7 @@ from execution.catalog import Catalog
 from execution.core._calls.attachments import unsealed_saga
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._decisions.apply import action_of, lookup_event_body, resend_policy, step_of
-from execution.core._reviews.verdicts import default_manual_check, describe_review, describe_verdict
+from execution.core._reviews.verdicts import default_manual_check, describe_review, describe_verdict, is_unchecked
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
@@ -28,8 +28,8 @@ from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
+from execution.text._phrases import StepName, phrase, timestamp
 from execution.text._plurals import list_first
-from execution.text.timestamps import format_timestamp
 from execution.views._responses import system_messages
 
 SIGHTINGS: Final = frozenset({FactType.OBSERVED, FactType.VERIFIED, FactType.RULED})
@@ -68,10 +68,11 @@ class StepAttempts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerdictOption:
-    """A verdict that may be ruled, and what it would do."""
+    """A verdict that may be ruled, and what it would do. `is_unchecked`: no lookup will test the ruling."""
 
     verdict: Verdict
     would: str
+    is_unchecked: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,6 +154,7 @@ def build_review_case(
     events = tuple(events)
     records = _last_lookups(saga, events, looks)
     versions = _known_versions(saga, row, records)
+    has_lookup = _has_lookup(saga, review, definition)
     return ReviewCase(
         review=review,
         saga=saga,
@@ -169,7 +171,8 @@ def build_review_case(
         options=tuple(
             VerdictOption(
                 verdict=verdict,
-                would=describe_verdict(saga, review, verdict, has_lookup=_has_lookup(saga, review, definition)),
+                would=describe_verdict(saga, review, verdict, has_lookup=has_lookup),
+                is_unchecked=is_unchecked(saga, review, verdict, has_lookup=has_lookup),
             )
             for verdict in map(Verdict, review.verdicts.split(","))
         ),
@@ -194,9 +197,10 @@ def _describe_revoked_resend(review: Review, row: Command, events: Iterable[Jour
             continue
         led_to_review = (row.last_attempt_at_ms or 0) <= event.at_ms <= review.opened_at_ms
         if led_to_review and json.loads(event.body).get("reason") == FenceRefusalReason.REVOKED:
-            return (
-                f"Step {row.command_type} did not take effect, and was not sent again because its authorization was "
-                "revoked. Abandon the step, unless the revocation was a mistake."
+            return phrase(
+                "Step {step} did not take effect, and was not sent again because its authorization was "
+                "revoked. Abandon the step, unless the revocation was a mistake.",
+                step=StepName(row.command_type),
             )
     return ""
 
@@ -313,4 +317,4 @@ def _retry_advice(saga: SagaState, row: Command, repeat: ResendPolicy) -> str:
     quiet = [attempt.fenced_at_ms + int((attempt.quiescent_after_s or 0.0) * 1000) for attempt in open_attempts]
     if any(attempt.quiescent_after_s is None for attempt in open_attempts):
         return "no: an earlier request may still complete"
-    return f"not before {format_timestamp(max(quiet))}, and only if a lookup then finds no effect"
+    return phrase("not before {time}, and only if a lookup then finds no effect", time=timestamp(max(quiet)))

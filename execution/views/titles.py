@@ -23,14 +23,23 @@ _NAMES_SHOWN_MAX: Final = 5
 _NAME_CHARS_MAX: Final = 40
 
 
+def article_verb(saga: SagaState) -> str:
+    """Say what a command does to its article, such as `Undo the edit of`."""
+    plan = full_params(saga).get("plan", {})
+    if plan.get("undoes"):
+        return f"Undo the {undone_noun(plan)} of"
+    if "WITHDRAW" in saga.root.command_type:
+        return "Withdraw"
+    return "Edit" if plan.get("edit") else "Publish"
+
+
 def command_title(saga: SagaState) -> str:
     """Return one short line that names the change. After an erasure, it names only the kind of change."""
     root = saga.root
     plan = full_params(saga).get("plan", {}) if root.params else {}
     title = shorten_title(str(_title_from_check(saga) or plan.get("title") or ""))
     if root.object_kind == ARTICLE:
-        verb = "Withdraw" if "WITHDRAW" in root.command_type else "Edit" if plan.get("edit") else "Publish"
-        verb = f"Undo the {undone_noun(plan)} of" if plan.get("undoes") else verb
+        verb = article_verb(saga)
         return f'{verb} "{title}"' if title else f"{verb} {root.object_id}"
     if title:
         return title

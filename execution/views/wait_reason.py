@@ -17,7 +17,7 @@ from execution.ports import Ports
 from execution.proposal import NOBODY, WaitingFor
 from execution.store._commands import journal
 from execution.store.connection import Connection
-from execution.text.timestamps import format_timestamp
+from execution.text._phrases import StepName, Timestamp, phrase, timestamp
 from execution.views.outages import waiting_for_system
 from execution.views.summary import SagaSummary
 
@@ -71,7 +71,8 @@ def _contested_slug(body: Mapping[str, Any]) -> str:
 
 def _describe_blocker(plain: str, found: RaisedBlocker) -> str:
     if found.window_ends_ms is not None:
-        return f"the end of a freeze window, {format_timestamp(found.window_ends_ms)} ({found.window_ends})"
+        utc = timestamp(found.window_ends_ms)
+        return phrase("the end of a freeze window, {utc} ({local})", utc=utc, local=Timestamp(found.window_ends))
     if found.address:
         return f"another article with the same slug ({found.address}); use a different slug to avoid the wait"
     return plain
@@ -107,7 +108,8 @@ def waiting_for(
     if outage := waiting_for_system(saga, definition):
         return outage
     if row := next((row for row in saga.members if row.is_pending), None):
-        what, since_ms = f"{row.target_system} to finish {row.command_type}", row.last_attempt_at_ms or updated_ms(saga)
+        what = phrase("{system} to finish {step}", system=row.target_system, step=StepName(row.command_type))
+        since_ms = row.last_attempt_at_ms or updated_ms(saga)
         return WaitingFor(what=what, who=NOBODY, since_ms=since_ms, next_try_ms=row.next_check_at_ms)
     here = definition is None or definition.version == root.definition_version
     worker = "the worker" if here else f"a worker whose release has {root.command_type} v{root.definition_version}"

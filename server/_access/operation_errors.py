@@ -9,7 +9,8 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.policy._permissions import ACCESS_ENDED, OWN_CHANGE
-from server.exits import WHICH_COMMAND, CommandFailed, ExitCode
+from server._permissions.refusals import NothingChanged
+from server.exits import WHICH_COMMAND, ExitCode
 
 _AUTH: Final = frozenset(
     {
@@ -95,4 +96,4 @@ async def explain_refusals() -> AsyncIterator[None]:
         cause, fix = _REFUSALS.get(error.code, (error.code.replace("_", " "), ""))
         fix = fix.replace("COMMAND", error.command_id or "COMMAND")
         detail = f" ({error.detail})" if error.detail else ""
-        raise CommandFailed(error.code, f"Nothing was changed: {cause}{detail}.", fix, exit_code) from None
+        raise NothingChanged(error.code, f"{cause}{detail}", fix, exit_code) from None

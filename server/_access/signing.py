@@ -38,6 +38,7 @@ from server._permissions.operators import (
     named_operator,
     operator_with_key,
 )
+from server._permissions.refusals import NothingChanged
 from server.agent_api.results import format_time
 from server.configuration.loader import ConfigError
 from server.configuration.roles import STOPPING_VERBS, OperatorVerb
@@ -117,7 +118,7 @@ def verify_act(at: Installation, act: OperatorAct) -> None:
         _check_key_approves(settings, named_operator(settings, act.by), act.signature)
     why = signed_acts.signature_problem(act, known_operators(settings))
     if why is not None:
-        raise CommandFailed(why, f"Nothing was changed: {why.replace('_', ' ')}.", _NOT_THEIRS, ExitCode.AUTH)
+        raise NothingChanged(why, why.replace("_", " "), _NOT_THEIRS, ExitCode.AUTH)
 
 
 async def verify_and_record(at: Installation, act: OperatorAct) -> None:

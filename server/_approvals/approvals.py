@@ -42,6 +42,7 @@ from execution.store._objects.same_object import Unfinished, load_unfinished
 from execution.store._objects.same_values import unknown_with_same_values
 from execution.store._reads.rechecks import find_recheck
 from execution.store.connection import Connection
+from execution.text._phrases import Timestamp, phrase
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
 from execution.views._tool_calls import undeclared_arguments
@@ -113,10 +114,10 @@ async def remaining_blockers(at: Installation, shown: RequestScreen) -> list[str
     saga = await at.status.saga(shown.approval.root_id) or shown.saga
     scheduled_ms = saga.root.not_before_ms or run_time_ms(saga.approvals[-1]) or 0
     if scheduled_ms > at.clock.now_ms():
-        blockers.append(f"The change is scheduled for {format_time(scheduled_ms)}.")
+        blockers.append(phrase("The change is scheduled for {time}.", time=Timestamp(format_time(scheduled_ms))))
     frozen_until = freeze_delay(at, shown)
     if frozen_until:
-        blockers.append(f"A freeze window delays the change until {frozen_until}.")
+        blockers.append(phrase("A freeze window delays the change until {time}.", time=Timestamp(frozen_until)))
     return blockers
 
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
 
 from execution.core._calls.changes import Change, ChangeAction
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import undoes
 from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.request import CustomApprovalScreen
-
-EXCEPTION: Final = "Exception: "
+from server._approvals.stored_wording import is_exception
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,14 +37,14 @@ class CallSummary:
     @property
     def exceptions(self) -> list[str]:
         """The patterns that single out a few objects which are treated unlike the rest."""
-        return [text for text in self.patterns if text.startswith(EXCEPTION)]
+        return [text for text in self.patterns if is_exception(text)]
 
     @property
     def overview(self) -> list[str]:
         """The other patterns, if they should come before the values. A single object needs no introduction."""
         if len(self.lines) == 1 and not self.has_unshown:
             return []
-        return [text for text in self.patterns if not text.startswith(EXCEPTION)]
+        return [text for text in self.patterns if not is_exception(text)]
 
 
 def summarize_call(shown: CustomApprovalScreen) -> CallSummary:

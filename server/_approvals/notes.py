@@ -26,6 +26,7 @@ from execution.store._fleet import workers
 from execution.store._objects.same_object import Unfinished
 from execution.store._reads.rechecks import find_recheck, found_change
 from execution.store.connection import Connection
+from execution.text._phrases import Quotation, phrase
 from execution.views._same_object import notes_for_approver
 from execution.views.titles import command_title
 from server._approvals.related_requests import request_notes
@@ -187,7 +188,8 @@ def _why_held(conn: Connection, saga: SagaState) -> list[str]:
     if (failed := held_after(saga)) is None:
         return []
     title = f"“{command_title(registry.load_saga(conn, failed))}”" if registry.find(conn, failed) else "an earlier call"
-    return [f"Held, because {title} did not succeed. Approve this again only if it is safe without that call."]
+    note = "Held, because {title} did not succeed. Approve this again only if it is safe without that call."
+    return [phrase(note, title=Quotation(title))]
 
 
 def _why_asked_again(saga: SagaState) -> list[str]:

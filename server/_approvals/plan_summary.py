@@ -20,10 +20,10 @@ from execution.text._plurals import plural
 from execution.text.invisible_chars import escape_invisible
 from execution.views._change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
-from server._approvals.call_summary import EXCEPTION
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import lookalike_warnings
 from server._approvals.request import _exact_rows
+from server._approvals.stored_wording import is_exception
 from server._approvals.unusual_calls import changed_lines, is_path, unusual_calls
 
 NAMED_MAX: Final = 3
@@ -112,7 +112,7 @@ def _highlights(calls: Sequence[CallView], folder: str) -> list[Highlight]:
 def _warnings(call: CallView) -> Iterator[tuple[int, str]]:
     yield from ((_LOSS if text in call.losses else _UNUSUAL, text) for text in call.warnings)
     for text in (*changes_of(call).summary, *changes_of(call).notes):
-        yield _UNUSUAL if text.startswith(EXCEPTION) else _REMARK, text
+        yield _UNUSUAL if is_exception(text) else _REMARK, text
     if call.repeat_of and not call.undoes:
         yield _UNUSUAL, "Repeats an earlier call."
     if call.references:

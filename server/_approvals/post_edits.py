@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any
 
 from capabilities.details import GrantAction
-from execution.ports._site_parts import PICTURE_FIELD, SEARCH_FIELD, TEXT_FIELD
+from execution.ports._site_parts import FIGURES_FIELD, PICTURE_FIELD, SEARCH_FIELD, TEXT_FIELD, UNCHANGED_SUFFIX
 from execution.proposal import CallView
 from server._approvals.pictures import picture_of_call
 from server._approvals.search_view import SearchView, search_view
-
-_WAS: Final = " (was: "
+from server._approvals.stored_wording import new_and_old
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,8 +52,7 @@ def post_edit(call: CallView) -> PostEdit | None:
 
 
 def _field_change(label: str, value: str) -> FieldChange:
-    """A change is signed as one text, such as `Plum jam (was: Jam)`."""
-    if value.count(_WAS) != 1 or not value.endswith(")"):
+    if label == FIGURES_FIELD or label.endswith(UNCHANGED_SUFFIX):  # a single value, whatever it looks like
         return FieldChange(label=label, new=value)
-    new, _, old = value.removesuffix(")").partition(_WAS)
+    new, old = new_and_old(value)
     return FieldChange(label=label, new=new, old=old)

@@ -15,6 +15,7 @@ from execution.store._commands import registry
 from execution.store._objects.same_values import unknown_with_same_values
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
+from execution.text._phrases import Quotation, join_phrases, phrase
 from execution.views.titles import command_title
 
 _ARGUMENT_CHARS_MAX: Final = 600
@@ -53,11 +54,15 @@ def request_notes(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
 def _same_request_note(conn: Connection, earlier: SagaState) -> str:
     root = earlier.root
     kind = "plan" if is_group(root) else "proposal"
-    name = f"“{command_title(earlier)}” ({root.command_id})"
-    note = f"An earlier {kind} with the same request ID {_outcome_in_words(conn, earlier)}: {name}."
+    note = _naming(f"An earlier {kind} with the same request ID {_outcome_in_words(conn, earlier)}", earlier)
     if outcome_of(earlier) is Outcome.FAILED:
         return note
-    return f"{note} Check that this does not do the same work again."
+    return join_phrases((note, "Check that this does not do the same work again."))
+
+
+def _naming(opening: str, saga: SagaState) -> str:
+    title = Quotation(command_title(saga))
+    return phrase("{opening}: “{title}” ({id}).", opening=opening, title=title, id=saga.root.command_id)
 
 
 def _likeness(other: SagaState, own: SagaState) -> str:
@@ -95,7 +100,7 @@ def _is_partial(saga: SagaState) -> bool:
 
 def _correction_note(corrected: SagaState) -> str:
     root = corrected.root
-    note = f"This corrects an earlier proposal for the same request: “{command_title(corrected)}” ({root.command_id})."
+    note = _naming("This corrects an earlier proposal for the same request", corrected)
     arguments = full_params(corrected)["plan"].get("arguments")
     if not arguments or is_group(root) or root.ending == "rejected":  # a rejected one has a comparison of its own
         return note
@@ -104,4 +109,4 @@ def _correction_note(corrected: SagaState) -> str:
     values = json.dumps(arguments, ensure_ascii=False)
     if len(values) > _ARGUMENT_CHARS_MAX:
         values = f"{values[:_ARGUMENT_CHARS_MAX]}…"
-    return f"{note} Its arguments were: {values}"
+    return join_phrases((note, "Its arguments were:", Quotation(values)))

@@ -26,12 +26,13 @@ from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
 from execution.text._lost_text import describe_large_loss
 from execution.text.invisible_chars import escape_invisible
-from execution.views.titles import command_title, undeclared_warning
+from execution.views.titles import article_verb, command_title, undeclared_warning
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks, shows_replaced_text
 from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, featured_among, shown_pictures
+from server._approvals.stored_wording import is_claim_warning
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
@@ -253,6 +254,11 @@ class RequestScreen:
         return command_title(self.saga)
 
     @property
+    def article_verb(self) -> str:
+        """The words before an article's own title in `title`."""
+        return article_verb(self.saga)
+
+    @property
     def confirmation(self) -> str:
         """The four digits that the approver of a high-risk request must type. Empty at lower risk."""
         return f"{int(self.approval.content_hash, 16) % 10_000:04}" if self.high_risk else ""
@@ -355,6 +361,11 @@ class RequestScreen:
         from server._approvals.added_steps import steps_view
 
         return steps_view(self.subject[ADDED_STEPS], is_run=is_step_run(self.saga.root))
+
+    def sends_for_good(self) -> bool:
+        """Whether an article is followed by a step or a notification that its undo does not recall."""
+        added = self.added_steps()
+        return bool(self.subject.get("recipients") or self.subject.get("webhooks") or (added and added.has_final_step))
 
     def step_risks(self) -> dict[str, list[str]]:
         """Return the steps that are left out, lose something or may fail, by heading."""
@@ -519,7 +530,7 @@ class ApprovalScreen(RequestScreen):
 
     def _content_cautions(self) -> dict[str, list[str]]:
         """The plan's warning of claims is made again, because an editor may have changed the draft since."""
-        from execution.text._json_ld.claims import CLAIM_WARNING, claim_warnings
+        from execution.text._json_ld.claims import claim_warnings
 
         subject = self.subject
         title = subject.get("title") or ""
@@ -528,7 +539,7 @@ class ApprovalScreen(RequestScreen):
             claims = claim_warnings(self.proposed, title, before=self.live.content, title_before=title_before)
         else:
             claims = claim_warnings(self.proposed, title)
-        others = [each for each in subject.get("warnings") or () if not each.startswith(CLAIM_WARNING)]
+        others = [each for each in subject.get("warnings") or () if not is_claim_warning(each)]
         return {_CAUTIONS["warnings"]: others, _CLAIMS_HEADING: list(claims)}
 
     def _rating_warnings(self) -> list[str]:

@@ -17,8 +17,9 @@ from execution.policy._permissions import (
     refusal,
 )
 from server._permissions.operators import known_operators
+from server._permissions.refusals import NothingChanged
 from server.configuration.settings import Settings
-from server.exits import CommandFailed, ExitCode
+from server.exits import ExitCode
 
 _CAUSES: Final = {
     "unknown_operator": "you are not a configured operator",
@@ -58,4 +59,4 @@ def require(settings: Settings, name: str, action: Action, root: Command) -> Non
     if code in OWN_CHANGE and action is Action.RULE_TO_WRITE:
         cause += ", so a ruling that lets it be sent needs a colleague with the repair role"
         fix = f"{fix or 'Nobody else can give that ruling.'} You can abandon the step, and propose the change again."
-    raise CommandFailed(code, f"Nothing was changed: {cause}.", fix or "Ask an administrator.", ExitCode.AUTH)
+    raise NothingChanged(code, cause, fix or "Ask an administrator.", ExitCode.AUTH)

@@ -12,10 +12,10 @@ from execution.core._reviews.verdicts import FINDINGS, has_unknown_outcome
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import steps_to_compensate
 from execution.core.states import CommandKind, Phase, ReviewKind, State, Verdict
+from execution.text._phrases import StepName, join_phrases, parts_of
 from execution.views.review_case import ReviewCase
 
-_UNCHECKED: Final = "Remit cannot check this system"
-"""How `describe_verdict` says that no lookup will test a ruling."""
+_STEP_NOUN: Final = re.compile(r"(the rollback step|[Ss]tep) $")
 _MAY_REPEAT: Final = "If it did happen and Remit cannot see that, it happens twice."
 _QUESTIONS: Final = {
     ReviewKind.OUTCOME_UNKNOWN: "Did this happen?",
@@ -37,6 +37,7 @@ class Answer(NamedTuple):
     label: str
     would: str
     gist: str = ""
+    is_unchecked: bool = False
 
 
 def question_of(case: ReviewCase) -> str:
@@ -53,7 +54,8 @@ def answers_of(case: ReviewCase) -> list[Answer]:
     answers = []
     for option in case.options:
         label, gist = _label_and_gist(case, option.verdict)
-        answers.append(Answer(option.verdict, label, without_step_name(case, option.would), gist))
+        would = without_step_name(case, option.would)
+        answers.append(Answer(option.verdict, label, would, gist, option.is_unchecked))
     return answers
 
 
@@ -141,8 +143,15 @@ def without_step_name(case: ReviewCase, text: str) -> str:
         noun = "the call"
     else:
         noun = "this step"
-    name = re.compile(rf"(?:the rollback step |[Ss]tep )?\b{re.escape(row.command_type)}\b")
-    return name.sub(lambda found: noun if found.start() else noun.capitalize(), text)
+    parts: list[str] = []
+    for part in parts_of(text):
+        if not isinstance(part, StepName) or part != row.command_type:
+            parts.append(part)
+            continue
+        if parts:  # "step NAME" must not become "step this step"
+            parts[-1] = _STEP_NOUN.sub("", parts[-1])
+        parts.append(noun if any(parts) else noun.capitalize())
+    return join_phrases(parts, "")
 
 
 def ruling_consequence(case: ReviewCase, verdict: str) -> str:
@@ -150,9 +159,9 @@ def ruling_consequence(case: ReviewCase, verdict: str) -> str:
     answer = next((each for each in answers_of(case) if each.verdict == verdict), None)
     if answer is None:
         return ""
-    if _UNCHECKED not in answer.would:
+    if not answer.is_unchecked:
         needs_warning = answer.gist == _MAY_REPEAT and case.row.error_code not in INCONCLUSIVE_READINGS
-        return f"{answer.would} {_MAY_REPEAT}" if needs_warning else answer.would
+        return join_phrases((answer.would, _MAY_REPEAT)) if needs_warning else answer.would
     if verdict == Verdict.ABSENT:
         return "Nothing checks your ruling. Remit sends the request again, so if it did happen, it happens twice."
     return "Nothing checks your ruling. Remit records the change as done, so if it did not happen, it never will."

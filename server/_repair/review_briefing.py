@@ -13,8 +13,8 @@ from execution.core.follow_up import STEP_FAILED
 from execution.core.identity import ARTICLE
 from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, EffectClass, ReviewKind, State
 from execution.proposal import CommandView
+from execution.text._phrases import join_phrases, phrase, timestamp
 from execution.text._plurals import list_first
-from execution.text.timestamps import format_timestamp
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
 from execution.views.follow_ups import uncompensated_steps
@@ -84,7 +84,7 @@ async def load_briefing(at: Installation, case: ReviewCase, view: CommandView) -
         planned=_describe_planned(case, view),
         response=_describe_response(case, view),
         quote=_quote_system(case, view),
-        live=" ".join(filter(None, live)) or "Remit has recorded no change.",
+        live=join_phrases(live) or "Remit has recorded no change.",
         url=main_change.reference or case.row.result_reference,
         question=question_of(case),
         advice=_advise(case),
@@ -168,7 +168,7 @@ def _describe_step_result(case: ReviewCase) -> str:
     if case.review.cause == STEP_FAILED or row.is_root or row.kind is CommandKind.GATE:
         return ""
     if case.review.kind in (ReviewKind.DRIFT, ReviewKind.DUPLICATE):
-        return f"Remit found {_describe_finding(case)} ({format_timestamp(case.review.opened_at_ms)})."
+        return _dated(f"Remit found {_describe_finding(case)}", case.review.opened_at_ms)
     if row.state is State.SUCCESS:
         return "The journal lists this step as done."
     # A lookup that finds nothing does not settle a request that may still arrive.
@@ -183,7 +183,11 @@ def _describe_last_lookup(case: ReviewCase) -> str:
     if record.verdict not in _LOOKUPS or asked_at_ms < (case.row.last_attempt_at_ms or 0):
         return ""
     difference = f", which differs in {list_first(record.difference, _NAMED_MAX)}" if record.difference else ""
-    return f"{_LOOKUPS[record.verdict]}{difference} ({format_timestamp(asked_at_ms)})."
+    return _dated(f"{_LOOKUPS[record.verdict]}{difference}", asked_at_ms)
+
+
+def _dated(finding: str, at_ms: int) -> str:
+    return phrase("{finding} ({time}).", finding=finding, time=timestamp(at_ms))
 
 
 def _describe_finding(case: ReviewCase) -> str:
@@ -210,7 +214,7 @@ def _describe_finished_steps(case: ReviewCase) -> str:
 def _advise(case: ReviewCase) -> str:
     advice = without_step_name(case, case.asks)
     if case.manual_check and has_unknown_outcome(case.saga, case.review):
-        return f"{advice} {_as_sentence(case.manual_check)}"
+        return join_phrases((advice, _as_sentence(case.manual_check)))
     return advice
 
 

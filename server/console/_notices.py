@@ -17,7 +17,7 @@ from server.console._layout.wording import display_name, restriction_headline
 from server.console._visibility import visible_commands
 from server.console.rendering import OperatorRequest
 from server.jobs._bot_status import list_bots
-from server.jobs._reminders import ACCESS_ENDING, EXPIRED, PERSON_ENDING, RECONFIGURED, load_reminders
+from server.jobs._reminders import ACCESS_ENDING, EXPIRED, PERSON_ENDING, RECONFIGURED, command_headline, load_reminders
 from server.jobs.waiting import describe_change
 
 _EXPIRED_SHOWN: Final = 10
@@ -125,6 +125,6 @@ async def _reminders(visit: OperatorRequest) -> list[Notice]:
         return notices
     titles = await store.read(lambda conn: read_each(conn, [each.subject for each in shown], describe_change))
     for each, title in zip(shown, titles, strict=True):
-        headline = each.headline.replace(each.subject, f"“{title}”")
+        headline = command_headline(each.kind, f"“{title}”")
         notices.append(Notice(headline=headline, detail=each.fix, link=f"/commands/{each.subject}", link_text="See it"))
     return notices

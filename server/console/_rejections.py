@@ -16,6 +16,7 @@ from execution.store._commands.acts import OperatorAct
 from execution.views._change_requests import NO_REASON
 from server._access.signing import unsigned_act
 from server._history.lookup import find_status
+from server._permissions.refusals import cause_of
 from server._repair.apply_act import apply_signed_act
 from server.configuration.roles import OperatorVerb
 from server.console._approvals.queue import selected_views
@@ -55,7 +56,7 @@ async def reject_selection(visit: OperatorRequest, form: Mapping[str, str]) -> s
             rejected.append(act.subject)
         except CommandFailed as error:
             title = quoted_title(await find_status(visit.at, act.subject))
-            notes.append(f"{title} was skipped: {error.message.removeprefix('Nothing was changed: ')}")
+            notes.append(f"{title} was skipped: {cause_of(error)}")
     summary = " ".join([f"Rejected {len(rejected)} of {len(acts)}.", *notes])
     if not rejected:
         raise CommandFailed("not_rejected", summary, "Reload the page.")

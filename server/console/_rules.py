@@ -20,6 +20,7 @@ from execution.core._calls.tools import intent_name
 from execution.policy import signed_acts
 from execution.policy.approval_rules import ADD, ApprovalRule, RuleState, RuleUsage, parse_rules
 from execution.store._commands.acts import OperatorAct
+from execution.text._phrases import join_phrases
 from server._access.signing import unsigned_act, verify_act
 from server._approvals import approvals
 from server._rules import rules as approval_rules
@@ -121,7 +122,7 @@ class RuleForms:
             allowed = (
                 f"Up to {terms.count} similar calls an hour now run without approval. You can revoke that in Rules."
             )
-            visit.session.told = f"{visit.session.told} {allowed}"
+            visit.session.told = join_phrases((visit.session.told, allowed))
         else:
             await approval_rules.store_revocation(visit.at, draft.rule, act)
             visit.session.told, following = f"Revoked the rule “{draft.rule.terms.name}”.", "/rules"

@@ -14,6 +14,7 @@ from execution.store._approvals import pending
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
+from execution.text._phrases import Quotation, parts_of
 from server._approvals.approvals import RequestScreen
 from server._permissions.viewer import Viewer
 from server.configuration.roles import OperatorVerb
@@ -74,14 +75,20 @@ def each_without_hidden_commands(
     """Like `without_hidden_commands` for a list, in a snapshot that is already open."""
     if visit.viewer.sees_all:
         return list(screens)
-    named = {command_id for shown in screens for note in shown.notes for command_id in _COMMAND_ID.findall(note)}
+    named = {command_id for shown in screens for note in shown.notes for command_id in _commands_named(note)}
     named.update(each.command_id for shown in screens for each in shown.recent)
     visible = set(visible_among(visit, conn, sorted(named)))
     return [_naming_only(visible, shown) for shown in screens]
 
 
+def _commands_named(note: str) -> list[str]:
+    """Every ID counts unless it is marked as quoted, so a note that marks nothing reveals nothing."""
+    own_words = " ".join(part for part in parts_of(note) if not isinstance(part, Quotation))
+    return _COMMAND_ID.findall(own_words)
+
+
 def _naming_only(visible: set[str], shown: RequestScreen) -> RequestScreen:
-    notes = [note if visible.issuperset(_COMMAND_ID.findall(note)) else _HIDDEN_NOTE for note in shown.notes]
+    notes = [note if visible.issuperset(_commands_named(note)) else _HIDDEN_NOTE for note in shown.notes]
     recent = [each for each in shown.recent if each.command_id in visible]
     return replace(shown, notes=tuple(dict.fromkeys(notes)), recent=tuple(recent))
 

@@ -59,7 +59,7 @@ from server.console._approvals.article import article_layout
 from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
-from server.console._approvals.pending import load_attention
+from server.console._approvals.pending import Attention, load_attention
 from server.console._approvals.queue import calls_shown, change_shown, sequence_of
 from server.console._approvals.risks import notes_of, risks_of
 from server.console._erasure import stored_values
@@ -200,6 +200,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         shown = with_undo_outlook(visit.at, shown)
     obstacle = approval_obstacle(visit, shown.saga, shown.approval)
     outdated = await is_outdated(visit.at, shown)
+    inbox = await load_attention(visit)
     news = {
         # A colleague's first approval leaves the version as it is, because this person still signs the same text.
         "version": f"{shown.approval.approval_id} {shown.approval.content_hash} {bool(obstacle)}",
@@ -208,9 +209,9 @@ async def approval_page(visit: OperatorRequest) -> Response:
         "outdated": outdated,
         "can_unguard": outdated and can_unguard_changes(shown),
         "preview_obstacle": await new_preview_obstacle(visit.at, shown) if outdated else None,
-        "failed": await _failed_decisions(visit),
+        "failed": await _failed_decisions(visit, inbox),
         "stops": await restrictions_blocking(visit.at, shown.saga),
-        **await _place_in_inbox(visit, shown),
+        **await _place_in_inbox(visit, shown, inbox),
     }
     if not visit.active:
         return render_page("approval_news.html", visit, **news)
@@ -275,17 +276,16 @@ def _offered_approvers(visit: OperatorRequest, saga: SagaState) -> tuple[str, ..
     return approvers_for(settings, saga.root)
 
 
-async def _failed_decisions(visit: OperatorRequest) -> list[CommandView]:
+async def _failed_decisions(visit: OperatorRequest, inbox: Attention) -> list[CommandView]:
     """Return what went wrong among the operator's last approvals, after which the next proposal opens at once."""
     views = await load_views(visit, visit.session.decided[:_FOLLOWED_MAX])
-    failed = (await load_attention(visit)).failed if views else []
-    return [view for view in views if view.command_id in failed or view.reviews]
+    return [view for view in views if view.command_id in inbox.failed or view.reviews]
 
 
-async def _place_in_inbox(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, Any]:
+async def _place_in_inbox(visit: OperatorRequest, shown: approvals.RequestScreen, inbox: Attention) -> dict[str, Any]:
     """Find the neighbouring proposals, and an earlier call that this one would overtake."""
     root = shown.saga.root
-    waiting = (await load_attention(visit)).proposals
+    waiting = inbox.proposals
     ids = [each.command_id for each in waiting]
     position = ids.index(root.command_id) if root.command_id in ids else None
     same = (root.principal, root.site, root.command_type.partition(".")[0])

@@ -22,7 +22,9 @@ from execution.policy._permissions import Action
 from execution.text.invisible_chars import escape_invisible
 from execution.views._change_requests import NO_REASON
 from execution.views.causes import explain_transport_error
+from execution.views.objects import ArticleState
 from server._approvals.call_summary import summarize_call
+from server._approvals.stored_wording import is_exception, says_no_rule_exists
 from server._history.event_text import event_summary
 from server._permissions.approving import remaining_approvers, unconfirmed_signers
 from server._permissions.policy import refusal_of
@@ -141,6 +143,9 @@ _TEMPLATES.filters |= {
     "took": wording.format_short_duration,
 }
 _TEMPLATES.globals |= {
+    "ArticleState": ArticleState,
+    "is_exception": is_exception,
+    "says_no_rule_exists": says_no_rule_exists,
     "state": wording.state_badge,
     "result": wording.result_badge,
     "link": wording.render_link,

@@ -26,6 +26,7 @@ from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
+from execution.text._phrases import join_phrases
 from execution.views._cancellation import describe_cancellation
 from execution.views._change_requests import NO_REASON
 from execution.views.review_case import load_review_case
@@ -54,6 +55,7 @@ class ActionWording:
     does: str
     means: str
     takes: tuple[str, ...] = ("reason",)
+    is_warning: bool = False
 
 
 OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
@@ -212,8 +214,10 @@ async def _ruling_wording(visit: OperatorRequest, act: OperatorAct) -> ActionWor
     if review is None or review.kind is ReviewKind.ORPHAN:
         return None
     case, verdict = await load_review_case(at.store, at.catalog, at.clock, review), json.loads(act.what)["verdict"]
-    label = next((answer.label for answer in answers_of(case) if answer.verdict == verdict), None)
-    return ActionWording(does=label, means=ruling_consequence(case, verdict)) if label else None
+    answer = next((each for each in answers_of(case) if each.verdict == verdict), None)
+    if answer is None:
+        return None
+    return ActionWording(does=answer.label, means=ruling_consequence(case, verdict), is_warning=answer.is_unchecked)
 
 
 async def perform_action(visit: OperatorRequest, form: Mapping[str, str]) -> str:
@@ -287,7 +291,7 @@ async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
     waiting = [] if decided.is_complete else [f"{decided.progress}: another person must also approve."]
     waiting += await approvals.remaining_blockers(visit.at, shown)
-    visit.session.told = " ".join([f"Approved {quoted_title(await find_status(visit.at, command_id))}.", *waiting])
+    visit.session.told = join_phrases([f"Approved {quoted_title(await find_status(visit.at, command_id))}.", *waiting])
     visit.session.remember_decision([shown.approval.root_id])
     if is_work_undo(shown.saga.root):  # its report matters more than the next proposal
         return f"/commands/{shown.approval.root_id}"

@@ -114,10 +114,17 @@ def _reconfigured_changes(conn: Connection, tenant: str, catalog: Catalog) -> It
             yield Reminder(
                 kind=RECONFIGURED,
                 subject=command_id,
-                headline=f"The scheduled change {command_id} will not run, because its system's settings have changed.",
+                headline=command_headline(RECONFIGURED, command_id),
                 fix=reconfiguration_fix(saga),
                 page=("commands", command_id),
             )
+
+
+def command_headline(kind: str, name: str) -> str:
+    """Return the headline of an EXPIRED or RECONFIGURED reminder. `name` is the command's ID, or its title."""
+    if kind == EXPIRED:
+        return f"The proposal {name} expired without a decision."
+    return f"The scheduled change {name} will not run, because its system's settings have changed."
 
 
 def _lapsed_commands(conn: Connection, tenant: str, now_ms: int) -> Iterator[Reminder]:
@@ -133,7 +140,7 @@ def _lapsed_commands(conn: Connection, tenant: str, now_ms: int) -> Iterator[Rem
         yield Reminder(
             kind=EXPIRED,
             subject=command_id,
-            headline=f"The proposal {command_id} expired without a decision.",
+            headline=command_headline(EXPIRED, command_id),
             fix="If it is still wanted, ask the agent to propose it again.",
             page=("commands", command_id),
         )

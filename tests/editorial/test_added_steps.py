@@ -46,6 +46,7 @@ async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     assert "Steps to follow: indexnow, mastodon." in proposed["say_to_user"]
     page, terminal = await chain.screens(proposed)
     assert "Sent after the publication" in page
+    assert ">can be undone, except for what it sends<" in page
     assert "Fair &amp; &lt;market&gt;<br>" in page
     assert "indexnow (indexnow.announce): Tell the search engines" in terminal
     assert f"| urls: {url}" in terminal
@@ -323,6 +324,18 @@ async def test_a_step_whose_values_do_not_fit_is_left_out_before_the_approval(ch
     draft = await chain.post(status="draft", featured_media=await chain.image())
     await chain.run(await chain.edit(draft, status="publish"))
     assert ["jam" in body["title"] for _, body in chain.social.posted] == [True]
+
+
+async def test_a_page_promises_an_undo_only_if_no_step_sends_something_for_good(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    page, _ = await chain.screens(await chain.article("figs", skip_steps=["mastodon"]))
+    assert ">can be undone<" in page
+
+    reads = [await chain.room.query(post=str(await chain.post(status="draft"))) for _ in range(2)]
+    first, second = (read["edit"]["arguments"] | {"status": "publish"} for read in reads)
+    for screen in await chain.screens(await chain.room.propose(**first, more_edits=[second])):
+        assert "An undo does not recall what the added steps send." in screen
+        assert "All can be undone" not in screen
 
 
 async def test_a_plan_lists_the_steps_of_its_edits_and_sends_them_once_it_has_ended(chain):

@@ -29,6 +29,7 @@ from execution.core.states import (
     State,
     Verdict,
 )
+from execution.text._phrases import StepName, join_phrases, phrase, step_names
 
 FINDINGS: Final = frozenset(
     {
@@ -204,11 +205,12 @@ def describe_review(saga: SagaState, review: Review) -> str:
     # The usual advice for a failure is a retry, which could apply a write twice if its outcome is unknown.
     usual = _ASKS[ReviewKind.OUTCOME_UNKNOWN if has_unknown_outcome(saga, review) else review.kind]
     words = _ASKS_ABOUT.get((review.kind, cause)) or usual
-    return words.format(
+    return phrase(
+        words,
         source=source,
         child=facts.get("saga"),
         check=facts.get("check"),
-        step=saga.member(review.command_id).command_type,
+        step=StepName(saga.member(review.command_id).command_type),
     )
 
 
@@ -253,32 +255,49 @@ def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_l
     return _describe_step_verdict(saga, review, verdict, has_lookup=has_lookup and not is_inconclusive)
 
 
+def is_unchecked(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool) -> bool:
+    """Whether Remit cannot check the system, and relies on this ruling about a write's outcome."""
+    row = saga.member(review.command_id)
+    if is_untried_compensation(review, row) or row.error_code in INCONCLUSIVE_READINGS:
+        return False
+    if verdict is Verdict.PRESENT:
+        return row.effect_class is EffectClass.IRREVERSIBLE or not has_lookup
+    return verdict is Verdict.ABSENT and not row.receipt and not has_lookup
+
+
+def _about(row: Command, template: str, **values: str) -> str:
+    return phrase(template, step=StepName(row.command_type), **values)
+
+
 def _describe_step_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool) -> str:
     row = saga.member(review.command_id)
     match verdict:
         case Verdict.PRESENT:
             return _describe_present(row, has_lookup=has_lookup)
         case Verdict.ABSENT if row.receipt:
-            return (
-                f"The target system acknowledged {row.command_type}, so it is never sent again. Refused while the "
-                "change is missing: choose present once it is visible, or abandon."
+            return _about(
+                row,
+                "The target system acknowledged {step}, so it is never sent again. Refused while the "
+                "change is missing: choose present once it is visible, or abandon.",
             )
         case Verdict.ABSENT if not has_lookup:
-            return (
-                f"Mark {row.command_type} as not done and send it again. Remit cannot check this system and relies "
-                "on your ruling. Refused if an earlier request may still complete."
+            return _about(
+                row,
+                "Mark {step} as not done and send it again. Remit cannot check this system and relies "
+                "on your ruling. Refused if an earlier request may still complete.",
             )
         case Verdict.ABSENT:
-            return (
-                f"Mark {row.command_type} as not done and send it again. Refused if the target system has the "
-                "change, or if an earlier request may still complete."
+            return _about(
+                row,
+                "Mark {step} as not done and send it again. Refused if the target system has the "
+                "change, or if an earlier request may still complete.",
             )
         case Verdict.ABANDON if review.cause == RESTORED:
             return "End the plan as it is. Calls that ran after the backup keep their effects."
         case Verdict.ABANDON if not has_lookup and row.kind is CommandKind.STEP and saga.open_attempts(row.command_id):
-            unknown = f"Leave the outcome of {row.command_type} unknown and do not send it again."
+            unknown = _about(row, "Leave the outcome of {step} unknown and do not send it again.")
             is_only_step = sum(each.kind is CommandKind.STEP for each in saga.members) == 1
-            return f"{unknown} {'End the command.' if is_only_step else _describe_abandon(saga, row)}"
+            return join_phrases((unknown, "End the command." if is_only_step else _describe_abandon(saga, row)))
         case Verdict.ABANDON:
             return _describe_abandon(saga, row)
         case Verdict.CONTINUE:
@@ -286,7 +305,7 @@ def _describe_step_verdict(saga: SagaState, review: Review, verdict: Verdict, *,
         case Verdict.COMPENSATE:
             return _describe_removal(review, row)
         case Verdict.REBASE if row.kind is CommandKind.COMPENSATION:
-            return f"Run the rollback step {row.command_type} even though the object was edited outside Remit."
+            return _about(row, "Run the rollback step {step} even though the object was edited outside Remit.")
         case Verdict.REBASE:
             return (
                 "Use the current content as the new baseline. This cancels the existing approval and requests a new"
@@ -307,48 +326,53 @@ def is_untried_compensation(review: Review, row: Command) -> bool:
 
 def _describe_untried_verdict(row: Command, verdict: Verdict) -> str:
     if verdict is Verdict.ABANDON:
-        return f"Skip the rollback of {row.command_type}. Its change stays, and the final status reports that."
+        return _about(row, "Skip the rollback of {step}. Its change stays, and the final status reports that.")
     if verdict is Verdict.PRESENT:
-        return f"Confirm that the change made by {row.command_type} is already gone. Refused if Remit still finds it."
-    return f"Confirm that no earlier request is still running, and roll back {row.command_type} now."
+        return _about(row, "Confirm that the change made by {step} is already gone. Refused if Remit still finds it.")
+    return _about(row, "Confirm that no earlier request is still running, and roll back {step} now.")
 
 
 def _describe_unconfirmed_verdict(row: Command, verdict: Verdict) -> str:
     """Describe a ruling on a step whose objects Remit has read without learning its outcome."""
     if verdict is Verdict.PRESENT:
-        return f"Mark {row.command_type} as done. Remit's reading cannot confirm that. Nothing is sent."
+        return _about(row, "Mark {step} as done. Remit's reading cannot confirm that. Nothing is sent.")
     if row.error_code == STATE_CHANGED:
         return "Refused while the object differs from what the approver saw, because the write could be applied twice."
-    return (
-        f"Mark {row.command_type} as not done and send it again. Remit's reading cannot confirm that, so if it did "
-        "happen, it happens twice."
+    return _about(
+        row,
+        "Mark {step} as not done and send it again. Remit's reading cannot confirm that, so if it did "
+        "happen, it happens twice.",
     )
 
 
 def _describe_present(row: Command, *, has_lookup: bool) -> str:
     done = "rolled back" if row.kind is CommandKind.COMPENSATION else "done"
     if row.effect_class is EffectClass.IRREVERSIBLE or not has_lookup:
-        return (
-            f"Mark {row.command_type} as {done}. Remit cannot check this system and relies on your ruling. Nothing "
-            "is sent."
+        return _about(
+            row,
+            "Mark {step} as {done}. Remit cannot check this system and relies on your ruling. Nothing is sent.",
+            done=done,
         )
-    return f"Mark {row.command_type} as {done}. Refused if the target system does not confirm it."
+    return _about(row, "Mark {step} as {done}. Refused if the target system does not confirm it.", done=done)
 
 
 def _describe_removal(review: Review, row: Command) -> str:
     extra = ", ".join(" ".join(filter(None, (one.resource_id, one.reference))) for one in removable_duplicates(review))
     stays = f" and keep {row.external_resource_id}" if must_keep_own_object(row) else ""
-    return (
-        f"Remove the duplicate {extra}{stays}, using the rollback of {row.command_type}. Refused while another "
-        "duplicate may still appear. If someone edits the duplicate first, it is kept and a new review opens."
+    return _about(
+        row,
+        "Remove the duplicate {extra}{stays}, using the rollback of {step}. Refused while another "
+        "duplicate may still appear. If someone edits the duplicate first, it is kept and a new review opens.",
+        extra=extra,
+        stays=stays,
     )
 
 
 def _describe_abandon(saga: SagaState, row: Command) -> str:
     if row.removes:
-        return f"Skip {row.command_type} and keep the duplicate."
+        return _about(row, "Skip {step} and keep the duplicate.")
     if row.kind is CommandKind.COMPENSATION:
-        return f"Skip the rollback step {row.command_type}. The change stays, and the final status reports that."
+        return _about(row, "Skip the rollback step {step}. The change stays, and the final status reports that.")
     if saga.root.phase is Phase.PRE_PIVOT:
         child = nested.failure_boundary(saga, row) if row.state is State.NEEDS_REVIEW else None
         if child is None:
@@ -356,7 +380,7 @@ def _describe_abandon(saga: SagaState, row: Command) -> str:
         return f'Roll back the nested saga "{child.name}", then apply its failure policy: {child.on_failure}.'
     if row.kind is CommandKind.GATE:
         return "Skip the notifications and keep the completed steps. The final status reports what was skipped."
-    return f"Skip {row.command_type} only. The other steps continue, and the final status reports the skipped step."
+    return _about(row, "Skip {step} only. The other steps continue, and the final status reports the skipped step.")
 
 
 def _describe_rollback(saga: SagaState) -> str:
@@ -365,7 +389,7 @@ def _describe_rollback(saga: SagaState) -> str:
     ]
     if not steps:
         return "End the command. There is nothing to roll back."
-    return f"End the command and roll back these steps, newest first: {', '.join(steps)}."
+    return phrase("End the command and roll back these steps, newest first: {steps}.", steps=step_names(steps))
 
 
 def _describe_continue(review: Review, row: Command) -> str:
@@ -377,21 +401,23 @@ def _describe_continue(review: Review, row: Command) -> str:
     if review.kind is ReviewKind.NESTED_SAGA_FAILED:
         return "Run the remaining steps without the nested saga. It is not retried."
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:
-        return f"Retry {row.command_type}. The usual authorization checks still apply before anything is sent."
+        return _about(row, "Retry {step}. The usual authorization checks still apply before anything is sent.")
     if review.kind in FINDINGS and (row.is_root or row.state is not State.NEEDS_REVIEW):
         return "Acknowledge and close this review. Closing it sends nothing, but steps that waited for it resume."
     if row.kind is CommandKind.GATE:
-        return f"Accept the findings of {row.command_type} and continue. A precondition is tested again instead."
+        return _about(row, "Accept the findings of {step} and continue. A precondition is tested again instead.")
     if row.kind is CommandKind.COMPENSATION:
-        return f"Reset the retry limit and retry {row.command_type}."
+        return _about(row, "Reset the retry limit and retry {step}.")
     if review.kind is ReviewKind.CONFLICT:
-        return (
-            f"Mark {row.command_type} as done if the target system now has the change; otherwise retry it. Refused "
-            "while the conflict remains."
+        return _about(
+            row,
+            "Mark {step} as done if the target system now has the change; otherwise retry it. Refused "
+            "while the conflict remains.",
         )
-    return (
-        f"Reset the retry limit and retry {row.command_type}. Refused if a lookup finds that the target system "
-        "already has the change, or has conflicting content."
+    return _about(
+        row,
+        "Reset the retry limit and retry {step}. Refused if a lookup finds that the target system "
+        "already has the change, or has conflicting content.",
     )
 
 

@@ -30,6 +30,7 @@ from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView, StatusMessage
 from execution.store._commands import registry
 from execution.store.connection import Connection
+from execution.text._phrases import OffPage, join_phrases, with_review_hint
 from execution.views._change_lists import plan_sum
 from execution.views._connector_status import is_connector_call
 from execution.views._plans.groups import CallState, load_group
@@ -130,7 +131,7 @@ def with_group_status(
     )
     view = view.with_message(view.message_parts)  # under its new name
     if is_awaiting_restore_review(saga):
-        view = view.with_outcome("is paused", _RESTORED, "An administrator must check: `remit review ls`.")
+        view = view.with_outcome("is paused", _RESTORED, with_review_hint("An administrator must check"))
         return replace(view, state=State.NEEDS_REVIEW, next_action="tell_user")
     if not progress.calls and not progress.refused_at and not may_have_lost_calls(saga):
         return _before_first_call(view, group)
@@ -158,7 +159,8 @@ def with_group_status(
     )
     if progress.refused_at:
         messages += tuple(replace(message, step=f"call_{progress.refused_at}") for message in view.messages)
-    view = _after_stop(replace(view, messages=messages), saga, group, [_problem(call, catalog) for call in faulty])
+    problems = [_problem(call, catalog, has_messages=bool(messages)) for call in faulty]
+    view = _after_stop(replace(view, messages=messages), saga, group, problems)
     return _with_notices(conn, view, group, standing)
 
 
@@ -265,7 +267,7 @@ def _while_running(view: CommandView, group: GroupView, current: CommandView | N
 def _paused_message(outcome: str, paused_at: str, call: StatusMessage) -> StatusMessage:
     """Follow the plan's outcome with the message of the call that it waits for."""
     subject = call.subject("it" if call.lead else "It")
-    details = (f"It is paused at {paused_at}.", f"{subject} {call.predicate()}", *call.details)
+    details = (f"It is paused at {paused_at}.", join_phrases((subject, call.predicate())), *call.details)
     return StatusMessage(outcome, details, activity=call.activity, outage=call.outage, notes=call.notes)
 
 
@@ -306,7 +308,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         _RESTORED if may_have_lost_calls(saga) else stopped,
         f"Call {failed.position} failed and changed nothing." if failed else "",
         *(_clause(by_state[state], wording) for state, wording in _CLAUSES.items() if state in by_state),
-        "An administrator must review it: `remit review ls`." if view.reviews else "",
+        with_review_hint("An administrator must review it") if view.reviews else "",
     ]
     was_given_up = failed is not None and is_outage(failed.error_code)
     if failed and was_given_up:
@@ -346,11 +348,13 @@ def _clause(positions: str, wording: tuple[str, str]) -> str:
     return f"Call {positions} {wording[0]}." if positions.isdecimal() else f"Calls {positions} {wording[1]}."
 
 
-def _problem(call: CallView, catalog: Catalog) -> str:
+def _problem(call: CallView, catalog: Catalog, *, has_messages: bool) -> str:
     code, intent = call.error_code or "", catalog.intents.get(call.intent)
     explained = (intent.wording.messages.get(code) if intent and intent.wording else None) or _CAUSES.get(code, "")
     subject = "The undo of call" if call.state == CallState.UNDO_FAILED else "Call"
-    return f"{subject} {call.position} ({call.tool}) ended with {code}. {explained}".strip()
+    problem = f"{subject} {call.position} ({call.tool}) ended with {code}. {explained}".strip()
+    # A page quotes the tool's own error, which says more.
+    return OffPage(problem) if code == "tool_error" and has_messages else problem
 
 
 def _standing_calls(conn: Connection, group: GroupView) -> dict[int, SagaState]:

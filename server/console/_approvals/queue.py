@@ -18,6 +18,7 @@ from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.store._batches.lockstep import read_each
 from execution.store.connection import Connection
+from execution.text._phrases import join_phrases
 from execution.views._change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
@@ -87,7 +88,7 @@ async def next_page(visit: OperatorRequest, decided_id: str) -> str:
     following = await commands_to_approve(visit, 1)
     if not following:
         return f"/commands/{decided_id}"
-    visit.session.told += " The next proposal is below."
+    visit.session.told = join_phrases((visit.session.told, "The next proposal is below."))
     return f"/approvals/{following[0]}"
 
 

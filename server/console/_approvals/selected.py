@@ -21,9 +21,11 @@ from execution.proposal import CommandView
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
+from execution.text._phrases import join_phrases
 from server._approvals import approvals
 from server._approvals.recheck import recheck_selection
 from server._approvals.selection import Selection
+from server._permissions.refusals import cause_of
 from server.console._approvals.queue import load_queue_item, selected_views
 from server.console._layout.wording import quoted_title
 from server.console._visibility import visible_among
@@ -136,7 +138,7 @@ async def _take_turn(visit: OperatorRequest, progress: SelectionProgress, propos
     try:
         progress.notes += await _approve_once(visit, progress, proposal)
     except CommandFailed as error:
-        progress.notes.append(f"{title} was skipped: {error.message.removeprefix('Nothing was changed: ')}")
+        progress.notes.append(f"{title} was skipped: {cause_of(error)}")
         if wrapped_tool_name(proposal.view.intent):
             progress.interrupted.add(proposal.sequence)
         progress.outcomes[command_id] = False
@@ -197,10 +199,10 @@ async def _recorded_approval(
 def _finish(visit: OperatorRequest, progress: SelectionProgress) -> str:
     """Return the path of the page that reports the selection. Raises CommandFailed if nothing was approved."""
     count = f"Approved {len(progress.approved)} of {len(progress.proposals)}."
-    summary = " ".join([count, *dict.fromkeys(progress.notes)])
+    summary = join_phrases([count, *dict.fromkeys(progress.notes)])
     if not progress.approved:
         raise CommandFailed("not_approved", summary, "Reload the page.")
-    visit.session.told = f"{summary} The results appear below."
+    visit.session.told = join_phrases((summary, "The results appear below."))
     return "/queue"
 
 

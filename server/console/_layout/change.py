@@ -15,6 +15,7 @@ from execution.api._compare import UNPREDICTED_HEADER
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import CONTINUED
+from server._approvals.stored_wording import says_object_is_absent
 from server.console._layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
 from server.console._layout.word_diff import DiffSpan, diff_spans
 
@@ -135,7 +136,7 @@ def _signed_diff(text: str) -> Diff:
         if lines[0] == "--- live":  # the edit of a post, in a plan
             heading = "Changes to the content"
         elif lines[0] != "--- current":
-            heading = "New" if "does not exist" in lines[0] else "New, or the current value is missing or unreadable"
+            heading = "New" if says_object_is_absent(lines[0]) else "New, or the current value is missing or unreadable"
             lines = lines[:-1] if lines[-1] == "+" else lines  # the final line break is not a line
         starts_at_top = re.fullmatch(r"@@ -[01](,\d+)? \S+ @@", "".join(lines[2:3]))
         lines = lines[3 if starts_at_top else 2 :]

@@ -9,6 +9,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from server._approvals.diff import CONTINUED
+from server._approvals.stored_wording import says_diff_is_cut
 from server.console._layout.word_diff import DiffSpan, diff_spans
 
 GRID_COLUMNS_MAX: Final = 6
@@ -100,7 +101,7 @@ def _objects(lines: Sequence[str]) -> Iterator[ObjectDiff]:
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=True):
         if heading := _HEADING.fullmatch(lines[start]):
             body = lines[start + 1 : end]
-            is_cut = end < len(lines) and "characters of this diff" in lines[end]
+            is_cut = end < len(lines) and says_diff_is_cut(lines[end])
             yield ObjectDiff(heading[1], heading[2], body, None if is_cut else _fields(body))
         else:
             yield ObjectDiff("", "", lines[start:end], None)

@@ -9,9 +9,10 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.proposal import CommandView
+from execution.text._phrases import OffPage, StepName, Timestamp, join_phrases, parts_of
 from server.console._layout import wording
 
+_TIMESTAMP: Final = re.compile(r"\b(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\]))")
 _UTC_TIME: Final = re.compile(r"\b\d{1,2} [A-Z][a-z]{2} \d{4}, \d\d:\d\d UTC\b")
 
 
@@ -29,16 +30,38 @@ def render_timestamp(text: str | None) -> Markup:
     )
 
 
-def render_message(text: str, view: CommandView | None = None) -> Markup:
-    """Render one of Remit's messages."""
-    return _mark_up_times(wording.format_message(text, view))
+def render_message(text: str) -> Markup:
+    """Render one of Remit's messages by its parts. What is not marked may be a user's text, and stays as it is."""
+    return Markup().join(map(_render_part, parts_of(text)))
+
+
+def _render_part(part: str) -> Markup:
+    match part:
+        case OffPage():
+            return Markup()
+        case StepName():
+            return wording.render_untrusted(f"“{wording.step_label(part)}”")
+        case Timestamp():
+            return render_timestamp(part)
+        case _:
+            return wording.render_untrusted(part)
 
 
 def render_notice(text: str) -> Markup:
-    """Render the result of an action. It may quote a title, so only its times are reformatted."""
-    with suppress(ValueError):  # quoted text can look like a timestamp
-        text = wording._TIME.sub(lambda found: wording.format_zoned_time(found[0]), text)
-    return _mark_up_times(wording.render_untrusted(text))
+    """Render a description of someone's access, whose times are not marked. It must not quote a proposal."""
+    return render_message(with_marked_times(text))
+
+
+def with_marked_times(text: str) -> str:
+    """Mark the times in a description of someone's access, which the access history stores as plain text."""
+    pieces = _TIMESTAMP.split(text)
+    return join_phrases((Timestamp(piece) if _is_timestamp(piece) else piece for piece in pieces), "")
+
+
+def _is_timestamp(text: str) -> bool:
+    with suppress(ValueError):  # a name can look like a timestamp
+        return bool(_TIMESTAMP.fullmatch(text) and wording.format_zoned_time(text))
+    return False
 
 
 def _mark_up_times(text: str) -> Markup:

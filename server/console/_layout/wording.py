@@ -27,10 +27,6 @@ from execution.text.timestamps import format_duration as format_duration
 from execution.views._review_titles import REVIEW_TITLES
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
-_STEP: Final = re.compile(r"\b[A-Z]+(?:_[A-Z]+)+\b")
-_TIME: Final = re.compile(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\])")
-_CLI_HINT: Final = re.compile(r": `remit review ls`|; see `remit why \w+`")
-"""References to commands that show what the page already shows."""
 _BOT: Final = re.compile(r"\bagent:(?P<owner>[^\s:]+?)\.bot\.(?P<name>[^\s,:]+)(?: \((?P=owner)\))?")
 _MINUTE_S: Final = 60
 
@@ -224,18 +220,6 @@ def _mark_hidden_char(found: re.Match[str]) -> str:
     char = chr(min(int(found[1], 16), 0x10FFFF))
     name = unicodedata.name(char, "no name")
     return f'<mark class="hidden" title="{escape(name)}">U+{found[1]}</mark>'
-
-
-def format_message(text: str, view: CommandView | None = None) -> Markup:
-    """Format the step names and timestamps in one of Remit's messages. Pass `view` if it may quote a proposal."""
-    steps = {each.name for each in view.steps} if view else set(_STEP.findall(text))
-    if view and view.error_code:  # an agent needs the code in this sentence, and a person finds it in the timeline
-        cause = "" if view.messages else f" ({view.error_code.replace('_', ' ')})"
-        text = text.replace(f"was refused with {view.error_code},", f"was refused{cause},")
-    named = _STEP.sub(lambda found: f"“{step_label(found[0])}”" if found[0] in steps else found[0], text)
-    with suppress(ValueError):  # quoted text can look like a timestamp
-        named = _TIME.sub(lambda found: format_zoned_time(found[0]), named)
-    return render_untrusted(_CLI_HINT.sub("", named))
 
 
 def format_moment(at_ms: int | None) -> str:

@@ -9,7 +9,7 @@ from starlette.types import ASGIApp
 
 from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
-from server.console._layout.wording import format_message
+from remit._compat.messages import format_message
 from tests.integration.world import PROPOSER, World, proposal
 from tests.server.console.visitor import Visitor, forms, text
 from tests.support.desk import OPERATOR, Desk

@@ -17,7 +17,15 @@ from execution.ports import Ports
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import changed_fields
 from execution.ports._site_extras import ReadsAhead
-from execution.ports._site_parts import MEDIA, SEARCH_FIELD, TEXT_FIELD, UNSAVABLE, part_kind
+from execution.ports._site_parts import (
+    FIGURES_FIELD,
+    MEDIA,
+    SEARCH_FIELD,
+    TEXT_FIELD,
+    UNCHANGED_SUFFIX,
+    UNSAVABLE,
+    part_kind,
+)
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
@@ -131,7 +139,7 @@ async def _preview(
         fields[SEARCH_FIELD] = search
     if params.makes_public:
         for name, value in unchanged_values(params, base).items():
-            fields[f"{name.replace('_', ' ')}, unchanged"] = ", ".join(value) if isinstance(value, list) else value
+            fields[name.replace("_", " ") + UNCHANGED_SUFFIX] = ", ".join(value) if isinstance(value, list) else value
         fields[TEXT_FIELD] = content
     return CallPreview(
         diff="\n".join(diff),
@@ -145,7 +153,7 @@ async def _preview(
 def _ratings_and_prices(content: str) -> dict[str, str]:
     """A diff shows only what changes, and these may no longer fit the changed text."""
     figures = "; ".join(f"{each.caption}: {each.value}" for each in figures_in(documents_in(content)))
-    return {"ratings and prices in the structured data (not checked)": figures} if figures else {}
+    return {FIGURES_FIELD: figures} if figures else {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,0 +1,76 @@
+"""Messages that keep their facts as separate parts, so that a page can show each kind in its own way.
+
+A phrase is the same `str` that agents and terminals get. A page formats the parts that are marked, and never searches
+the text, in which a user's words could look like a step's name or a time. An f-string or a method of `str` returns
+plain text, which a page shows as it is, so combine phrases with `phrase` and `join_phrases`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from string import Formatter
+
+from execution.text.timestamps import format_timestamp
+
+
+class Phrase(str):
+    """A text with the parts that it was joined from. None of them is a phrase."""
+
+    parts: tuple[str, ...] = ()
+
+
+class StepName(str):
+    """The stored name of a step or a check, such as `PUBLISH_WORDPRESS_POST`."""
+
+
+class Timestamp(str):
+    """A time as `format_timestamp` or `format_in_zone` writes it."""
+
+
+class OffPage(str):
+    """Words that a page leaves out, such as the terminal command that shows what the page already shows."""
+
+
+class Quotation(str):
+    """A user's own words, such as a title. An ID in them is not one that Remit has named."""
+
+
+def parts_of(text: str) -> tuple[str, ...]:
+    """Return the parts of a phrase. Any other text is a single part."""
+    return text.parts if isinstance(text, Phrase) else (text,)
+
+
+def join_phrases(texts: Iterable[str], separator: str = " ") -> Phrase:
+    """Join the texts that are not empty, and keep their parts."""
+    parts: list[str] = []
+    for text in filter(None, texts):
+        if parts and separator:
+            parts.append(separator)
+        parts += parts_of(text)
+    joined = Phrase("".join(parts))
+    joined.parts = tuple(parts)
+    return joined
+
+
+def phrase(template: str, /, **values: object) -> Phrase:
+    """Like `template.format(**values)`, and keep the parts of the values. The template must be Remit's own text."""
+    texts = []
+    for literal, name, _format, _conversion in Formatter().parse(template):
+        value = values[name] if name else ""
+        texts += [literal, value if isinstance(value, str) else str(value)]
+    return join_phrases(texts, "")
+
+
+def step_names(names: Iterable[str], separator: str = ", ") -> Phrase:
+    """List steps by their stored names."""
+    return join_phrases(map(StepName, names), separator)
+
+
+def timestamp(at_ms: int) -> Timestamp:
+    """Return Unix milliseconds as a time in UTC."""
+    return Timestamp(format_timestamp(at_ms))
+
+
+def with_review_hint(clause: str) -> Phrase:
+    """End a sentence with the command that lists the reviews."""
+    return join_phrases((clause, OffPage(": `remit review ls`"), "."), "")

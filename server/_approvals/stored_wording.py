@@ -1,0 +1,46 @@
+"""Recognizes the wording of texts that are stored without their facts.
+
+Releases have stored and signed these texts as they are, so the wording is their format and cannot change. Do not add to
+them: store a new fact as a field, and mark the facts of an unstored message with `execution.text._phrases`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+_WAS: Final = " (was: "
+
+
+def is_exception(summary: str) -> bool:
+    """Whether a sentence of a connector's summary singles out a few objects that are treated unlike the rest."""
+    return summary.startswith("Exception: ")
+
+
+def is_claim_warning(warning: str) -> bool:
+    """Whether an article's warning is about a claim that only its structured data makes."""
+    from execution.text._json_ld.claims import CLAIM_WARNING  # only articles need it
+
+    return warning.startswith(CLAIM_WARNING)
+
+
+def says_no_rule_exists(why_manual: str) -> bool:
+    """Whether a request waits for a person only because its tool has no approval rule."""
+    return why_manual == "No approval rule exists for this tool."
+
+
+def new_and_old(change: str) -> tuple[str, str | None]:
+    """Split a changed field, such as `Plum jam (was: Jam)`. It stays whole if a value has that wording too."""
+    if change.count(_WAS) != 1 or not change.endswith(")"):
+        return change, None
+    new, _, old = change.removesuffix(")").partition(_WAS)
+    return new, old
+
+
+def says_object_is_absent(diff_header: str) -> bool:
+    """Whether a diff's first line says that the object does not exist, and not only that it could not be read."""
+    return diff_header == "--- current (does not exist)"
+
+
+def says_diff_is_cut(line: str) -> bool:
+    """Whether a line of a diff is Remit's note on what it left out. No heading or line of content starts like that."""
+    return line.startswith("… ") and "characters of this diff" in line
