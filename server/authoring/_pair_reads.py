@@ -28,8 +28,10 @@ def check_pair_reads(file: WrappedFile) -> None:
 def unusable_read_warnings(file: WrappedFile) -> Iterator[str]:
     """Warn about the pairs whose read is not in the mode `read`."""
     reads = _reads(file)
+    for_any_pair = [name for name, read in reads.items() if not read.is_for_previews_only]
     for tool in file.tools:
-        for read in dict.fromkeys(pair.read for pair in tool.pairs if pair.read not in reads):
+        unusable = [pair.read for pair in tool.pairs if pair.read not in (reads if pair.raw else for_any_pair)]
+        for read in dict.fromkeys(unusable):
             yield f"{tool.name}: Its pair shows nothing, because {read} is not in the mode read."
 
 

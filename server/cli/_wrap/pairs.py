@@ -14,7 +14,7 @@ from server.intents._wrapped.file import PREVIEWS_ONLY
 from server.wrapping._choices import ToolChoice
 from server.wrapping._pairing.changes import TableChange, pair_changes, reads_in_other_modes, with_changes
 from server.wrapping._pairing.chosen import PairChoice, chosen_changes
-from server.wrapping._pairing.gaps import Gaps, is_chosen, unusable_reads, writes_with_preview
+from server.wrapping._pairing.gaps import Gaps, is_chosen, is_open, unusable_reads, writes_with_preview
 from server.wrapping._pairing.notes import mode_advice
 from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import ToolSource, name_list
@@ -57,7 +57,8 @@ def _describe_choices(tables: Mapping[str, Any], changes: Mapping[str, TableChan
     if off:
         yield f"These reads now serve previews, and stay off for agents: {name_list(off)}."
     paired = [name for writes in by_read.values() for name in writes]
-    if replaced := [name for name in writes_with_preview(tables) if name in paired and not is_chosen(tables[name])]:
+    had_other_pair = [name for name in paired if pairs_of(tables[name]) and not is_chosen(tables[name])]
+    if replaced := [name for name in had_other_pair if not is_open(name, tables[name])]:
         yield f"This replaces the earlier pair of {name_list(replaced)}, with any diff of fields, condition or undo."
     if removed := [name for name, change in changes.items() if "pair" in change.removed and name not in paired]:
         yield f"Removed the pair of {name_list(removed)}."

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 import tomlkit
+from tomlkit import items
 
 from server.intents._profile_arguments import pairs_of
 from server.intents._profiles import MARKER, PAIR_KEYS, add_keys, has_guessed_pair, pair_hash
@@ -75,10 +76,26 @@ def with_changes(text: str, changes: Mapping[str, TableChange]) -> str:
     document: Any = tomlkit.parse(text)
     for name, change in changes.items():
         table = document["tools"][name]
+        comments = []
         for key in change.removed:
-            table.pop(key, None)
+            comments += _closing_comments(table.pop(key, None))
         add_keys(table, change.added)
+        # A table whose sections are scattered over the file has no single end.
+        owner = table if isinstance(table, items.Table) else document
+        for comment in comments:
+            owner.add(comment)
     return tomlkit.dumps(document)
+
+
+def _closing_comments(removed: object) -> list[items.Item]:
+    """The comments above the next tool are parsed as the end of a section such as `[tools.NAME.pair]`."""
+    section = removed[-1] if isinstance(removed, items.AoT) else removed
+    if not isinstance(section, items.Table):
+        return []
+    closing: list[items.Item] = []
+    for key, item in section.value.body:
+        closing = [*closing, item] if key is None else []
+    return closing
 
 
 def _change_of(table: Table, guessed: Sequence[Pair]) -> TableChange | None:

@@ -24,8 +24,6 @@ from server.wrapping._source import literal_template, name_list
 _ARGUMENT: Final = r'\s*([^\s=,()]+)\s*=\s*("(?:[^"\\]|\\.)*"|[^\s,()"]*)\s*(?:,|$)'
 _CHOICE: Final = re.compile(r"([^=()]+)=\s*(?:([^\s=(),]+)\s*(?:\((.*)\))?)?\s*")
 _EXAMPLE: Final = "Write it like 'edit_*=get_note', or like 'move_note=get_note(path=source)'."
-_KEPT_KEYS: Final = ("noun", "ignore", "absent", "error", "title")
-"""What an operator may have added to a chosen pair, and still holds while it has the same read."""
 
 
 @dataclass(frozen=True)
@@ -152,7 +150,7 @@ def _pairing(table: Table, fit: Fit) -> TableChange:
     """Without `pair_hash`, the pair is the operator's, and no later guess replaces it."""
     pair = fit.pair()
     if is_chosen(table) and table["pair"]["read"] == pair["read"]:
-        pair |= {key: value for key, value in table["pair"].items() if key in _KEPT_KEYS}
+        pair = table["pair"] | pair  # what the operator has added, such as `ignore`, still holds for the same read
     return TableChange({"pair": pair}, ["pair", "pair_hash"])
 
 
