@@ -25,12 +25,16 @@ from server.wrapping._source import name_list
 _READS_MAX: Final = 12
 _READS_QUESTION: Final = "Do they all only read? Or type the names of those that do. [y/N]: "
 _GROUP_QUESTION: Final = 'Which read shows what they change? Type its number, or "help" for exceptions. [none]: '
-_PURPOSE: Final = "The approver will see the response of the read that you choose. If it changes, the write stops."
+_PURPOSE: Final = (
+    "The approver will see the response of the read that you choose. Any change in it stops the write, so prefer "
+    "a read of one object to a list."
+)
 _GROUP_HELP: Final = """\
   2                     Use read 2 for all of these writes.
   2; delete_*=1         Use read 2, but read 1 for the writes that match.
   2; export_note=       Use read 2, but none for that write.
   2(id=from, all=true)  Set an argument of the read to one of the write, a number, true, false or a "text".
+  move=get_note(id=to)  Use a read that is not listed, because the write has another name for its argument.
   Enter                 Choose none. You can choose later, with --pair."""
 
 

@@ -12,7 +12,7 @@ from server.wrapping._pairing.by_name import is_getter
 from server.wrapping._pairing.by_path import Route, routes_of
 from server.wrapping._pairing.matches import constant_for, is_second_key, object_nouns, shapes_response, source_of
 from server.wrapping._pairing.signatures import Signature
-from server.wrapping._pairing.words import KEYS, phrase_of, singulars, words_of
+from server.wrapping._pairing.words import KEYS, OPAQUE_KEYS, phrase_of, singulars, words_of
 
 
 @dataclass(frozen=True)
@@ -44,8 +44,9 @@ class Fit:
         return [source for wanted, source in self.sources if wanted.is_required or source.is_required]
 
     @property
-    def suits_every_call(self) -> bool:
-        return all(source.is_required for source in self.address)
+    def suits_most_calls(self) -> bool:
+        """Calls mostly give an optional ID, and often omit any other optional argument."""
+        return all(source.is_required or source.words[-1] in OPAQUE_KEYS for source in self.address)
 
     def pair(self) -> dict[str, Any]:
         """Return the value of the write's key `pair`."""
@@ -85,7 +86,7 @@ class Fitter:
         fits = [self.fit(write, read) for read in reads if self._may_be_related(write, read)]
         complete = [fit for fit in fits if not fit.missing]
         addressed = [fit for fit in complete if fit.address]
-        reliable = [fit for fit in addressed if fit.suits_every_call]
+        reliable = [fit for fit in addressed if fit.suits_most_calls]
         # A read without arguments fits every write, so it must at least be about the same thing.
         offered = reliable or addressed or [fit for fit in complete if _shares_noun(fit)]
         return sorted(offered, key=lambda fit: (-len(fit.address), not is_getter(fit.read)))
