@@ -168,6 +168,8 @@ def observed_diff(ctx: Context[Any, Any], before: object, after: object) -> str:
     """Return the masked diff of two readings without a header, or an empty string if they are equal."""
     if before == after:
         return ""
+    if (before, after) in ((None, ""), ("", None)):
+        return "+(an empty text)" if before is None else "-(an empty text)"
     diff = _diff(secrets_of(ctx.settings), before, after, "")
     return diff.split("\n", 2)[-1]
 

@@ -38,7 +38,9 @@ def preview_hints(config: Config, shown: RequestScreen) -> list[PreviewHint]:
 def _calls_without_diff(shown: RequestScreen) -> Iterator[tuple[str, ChangeList]]:
     root = shown.saga.root
     if isinstance(shown, PlanApprovalScreen):
-        yield from ((call.intent, changes_of(call)) for call in shown.group.calls if not (call.diff or call.undoes))
+        for call in shown.group.calls:
+            if not (call.diff or call.undoes):
+                yield call.intent.removeprefix("propose_"), changes_of(call)
     elif isinstance(shown, CustomApprovalScreen) and not (shown.signed_diffs() or undoes(root)):
         is_harmless = all(step.get("harmless") for step in shown.subject["steps"])
         if not is_harmless:

@@ -40,6 +40,8 @@ class PairedCall:
     pair: PairTable
     arguments: Mapping[str, Any]
     terms: Terms = field(default_factory=Terms)
+    is_read_private: bool = False
+    """Its read is off for agents, so no status may name what it returns. The keys of a map are data too."""
 
     @cached_property
     def read_arguments(self) -> dict[str, Any]:

@@ -30,7 +30,13 @@ def says_not_found(call: PairedCall, response: CallResponse, result: Any) -> boo
         if isinstance(result, str) and _opens_with_not_found(call, result):
             return True
         has_failed = has_failed or is_error(call, result)
-    return has_failed and _means_absence(response.text)
+    return has_failed and (_means_absence(response.text) or _finds_none_of_its_kind(call, response.text))
+
+
+def _finds_none_of_its_kind(call: PairedCall, text: str) -> bool:
+    """From `get_task`, "No tasks found" is about the object, and "No project found" is not."""
+    missing = re.search(r"\bno (\w+?)s? found\b", text[:_MESSAGE_CHARS_MAX].lower())
+    return missing is not None and call.pair.read.removesuffix("s").endswith(f"_{missing[1]}")
 
 
 def _opens_with_not_found(call: PairedCall, text: str) -> bool:

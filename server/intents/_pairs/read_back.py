@@ -189,7 +189,7 @@ class ReadBack:
             return
         assert self.earlier is not None
         if self.earlier.is_part:  # its page showed no result, so a removal may be what was asked for
-            if effects.changed == [WHOLE]:
+            if effects.changed == [WHOLE] or (effects.changed and self.call.is_read_private):
                 found[REMARK] = f"After the call, the {self.call.pair.noun} had changed."
             elif effects.changed:
                 found[REMARK] = f"After the call, {listed(effects.changed)} had changed."

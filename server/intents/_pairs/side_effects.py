@@ -35,6 +35,9 @@ class SideEffects:
 
 def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
     """Both states must have the whole object."""
+    if earlier.call.pair.raw:  # the labels of its guard reach into envelopes, and leave out request IDs
+        labels = sorted(earlier.guarded.keys() | now.guarded.keys())
+        return SideEffects(changed=[each for each in labels if earlier.guarded.get(each) != now.guarded.get(each)])
     found = SideEffects()
     written = [*earlier.match.fields, *now.match.fields]
     if not all(each.sources for each in written):  # the write replaces all that the read shows

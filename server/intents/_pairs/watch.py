@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -52,7 +52,10 @@ class PairWatch:
         """Return the call with the terms of its page, or None if no pair applies."""
         signed = ctx.results.get(CHANGED) or ctx.results.get(PLANNED)
         terms = Terms(accepted_at_ms=ctx.accepted_at_ms) if signed is None else Terms.signed_in(signed.data)
-        return paired_call(self.tool, ctx.args.arguments, terms)
+        call = paired_call(self.tool, ctx.args.arguments, terms)
+        if call is None or call.pair.read not in self.reads:
+            return call
+        return replace(call, is_read_private=self.reads[call.pair.read].is_for_previews_only)
 
     async def fetch(self, call: PairedCall, ctx: DeclaredContext) -> tuple[ObjectState, PartialList | None]:
         """Read the object. Raises NotShown, or Unprepared while the system is down."""
@@ -60,6 +63,8 @@ class PairWatch:
         allowed = ctx.settings.tools
         if read is None or (allowed is not None and read.is_offered and read.name not in allowed):
             raise NotShown(f"the tool {call.pair.read} is not turned on as a read")
+        if read.is_for_previews_only and not call.pair.raw:  # any other pair puts values into titles and statuses
+            raise NotShown(f"the tool {read.name} serves only pairs with raw = true")
         try:
             response = await self._query(read, call, ctx)
             found = whole_response(call, response) if call.pair.raw else find_object(call, response)

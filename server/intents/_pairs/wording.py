@@ -39,7 +39,8 @@ def warnings(state: ObjectState) -> Iterator[str]:
     for name, lost in call.losses.items():
         yield f"Replacing {listed([name])} loses what the server's read does not show: {lost.rstrip('.')}."
     if call.terms.is_waived:
-        unguarded = listed(call.terms.unguarded, UNGUARDED_MAX)
+        # Agents get the warnings, but not the notes.
+        unguarded = "some fields" if call.is_read_private else listed(call.terms.unguarded, UNGUARDED_MAX)
         yield f"As an approver asked, Remit does not guard {unguarded}. An edit there may be lost."
     if state.is_part and call.pair.confirmed and not call.terms.has_declared_undo:
         # whoever signed a rule for this pair has counted on its undo
@@ -60,7 +61,8 @@ def shifted_positions(state: ObjectState, earlier: EarlierCalls) -> str:
 def _unknown_effect(call: PairedCall) -> str:
     noun = call.pair.noun
     if call.pair.raw:
-        return f"Remit cannot show which part of the {noun} this changes, or whether it changes anything else"
+        beyond = f"whether it changes more than `{call.pair.read}` shows"
+        return f"Remit cannot show which part of the {noun} this changes, or {beyond}"
     if call.pair.part or call.terms.is_part:
         return f"Remit cannot show which part of the {noun} this changes"
     if call.method == "PUT":
@@ -99,6 +101,8 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
     terms = state.call.terms
     if terms.unguarded and not terms.is_waived:
         yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}, which changed between two of its reads."
+    elif terms.is_waived and state.call.is_read_private:
+        yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}."
     yield from declared_values(state)
     if earlier.loose:
         names = listed(sorted(earlier.loose))

@@ -9,7 +9,7 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.request import Prepared
 from server.intents._pairs.call import PairedCall, with_value
-from server.intents._pairs.guard import changed_labels, digests_in_any_spelling
+from server.intents._pairs.guard import WHOLE, changed_labels, digests_in_any_spelling
 from server.intents._pairs.responses import NotShown
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PairWatch, not_readable
@@ -55,6 +55,8 @@ def _describe_change(state: ObjectState) -> str:
     if state.item is None:
         return f"The {noun} no longer exists."
     changed = changed_labels(state.guarded_with_name, state.call.terms.digests)
+    if state.call.is_read_private or (state.call.pair.raw and changed == [WHOLE]):
+        return f"The response of `{state.call.pair.read}` has changed."
     if LOCATION_LABEL in changed:
         return (
             f"The server's response has changed beside the {noun}, in {listed(state.location)}, so the call may now "

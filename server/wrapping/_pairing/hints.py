@@ -9,7 +9,10 @@ from functools import lru_cache
 from typing import Final
 
 from execution.text._plurals import list_first
+from server.intents._profile_arguments import pairs_of
 from server.intents._profiles import MARKER, has_guessed_pair
+from server.wrapping._pairing.arguments import Table
+from server.wrapping._pairing.changes import pair_changes
 from server.wrapping._pairing.fitting import fitting_reads
 from server.wrapping._pairing.gaps import Gaps, is_open, own_preview_keys
 from server.wrapping._pairing.unoffered import tables_for_pairing
@@ -42,23 +45,34 @@ def hint_for(file_text: str, write: str, *, read_has_failed: bool) -> PreviewHin
     else:
         return None
 
-    gaps = Gaps(tables)
-    options = []
-    remarks = []
-    if write in gaps.off_reads:
-        reads = [gaps.off_reads[write]]
-        remarks.append(f"`{reads[0]}` stays off for agents.")
-    elif not (reads := fitting_reads(tables, write)):
-        unmarked = {name: {**tables[name], "mode": "read"} for name in gaps.unmarked_reads}
-        if reads := fitting_reads(tables | unmarked, write):
-            options = ["--read", reads[0]]
-            remarks.append(f"`{reads[0]}` then runs without approval, so check that it only reads.")
+    options, remarks = _options_and_remarks(tables, write)
+    command = shlex.join(["remit", "wrap", file["name"], *options])
+    return PreviewHint(text, command, " ".join([*remarks, "This applies to later proposals."]))
 
+
+def _options_and_remarks(tables: dict[str, Table], write: str) -> tuple[list[str], list[str]]:
+    gaps = Gaps(tables)
+    if off_read := gaps.off_reads.get(write):
+        return ["--pair", f"{write}={off_read}"], [f"`{off_read}` stays off for agents."]
+    if reads := fitting_reads(tables, write):
+        return ["--pair", f"{write}={reads[0]}"], _alternatives(reads)
+
+    unmarked = {name: {**tables[name], "mode": "read"} for name in gaps.unmarked_reads}
+    reads = fitting_reads(tables | unmarked, write)
     if not reads:
-        remarks.append("No read takes this call's arguments. Fill in one, its ARGUMENT, and the call's as SOURCE.")
-    elif others := [f"`{name}`" for name in reads[1:]]:
-        remarks.append(f"The call's arguments also fit {list_first(others, _READS_MAX)}.")
-    remarks.append("This applies to later proposals.")
-    read = reads[0] if reads else "READ(ARGUMENT=SOURCE)"
-    command = shlex.join(["remit", "wrap", file["name"], *options, "--pair", f"{write}={read}"])
-    return PreviewHint(text, command, " ".join(remarks))
+        advice = "No read takes this call's arguments. Fill in a read, its argument, and the call's argument for that."
+        return ["--pair", f"{write}=READ(ARGUMENT=SOURCE)"], [advice]
+    caution = f"`{reads[0]}` then runs without approval, so check that it only reads."
+    if _would_be_guessed(tables, write, reads[0]):  # such a pair can also give a diff and an undo
+        return ["--read", reads[0]], [caution]
+    return ["--read", reads[0], "--pair", f"{write}={reads[0]}"], [caution, *_alternatives(reads)]
+
+
+def _would_be_guessed(tables: dict[str, Table], write: str, read: str) -> bool:
+    change = pair_changes(tables, also_read=[read]).get(write)
+    return change is not None and any(pair["action"] in ("update", "delete") for pair in pairs_of(change.added))
+
+
+def _alternatives(reads: list[str]) -> list[str]:
+    others = [f"`{name}`" for name in reads[1:]]
+    return [f"The call's arguments also fit {list_first(others, _READS_MAX)}."] if others else []

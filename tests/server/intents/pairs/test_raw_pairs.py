@@ -12,7 +12,7 @@ from server.intents._pairs.responses import NotShown, ReadFailed, find_object
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.terms import Terms
 from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving, undo
+from tests.server.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.office import TASKS, terminal_page
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import raw_office as raw_office
@@ -39,6 +39,7 @@ async def test_the_whole_response_is_guarded_except_for_request_ids(desk, raw_of
             assert text in page, page
         ended = await approved(agent, first)
         assert (ended["state"], ended["verified"]) == ("SUCCESS", False)
+        assert "`data.status` had changed" in ended["say_to_user"]
         assert "command_id" not in await undo(agent, ended)
 
         raw_office.set(tag="copy")
@@ -119,6 +120,13 @@ def test_a_missing_object_is_told_from_an_error_whatever_its_name():
         whole_response(call, response("Error: session not found"))
 
 
+def test_none_found_means_absence_only_for_what_the_read_gets():
+    call = call_with({}, raw=True, read="get_task")
+    assert whole_response(call, response("Error: No tasks found for ID(s): 2")).item is None
+    with pytest.raises(ReadFailed):
+        whole_response(call, response("Error: No project found"))
+
+
 def test_only_tokens_count_as_changing_by_themselves():
     pair = call_with({}, raw=True).pair
     texts = ("State: pending\nRay: x7Yq", "State: blocked\nRay: k2Pz")
@@ -144,3 +152,26 @@ def test_a_part_with_a_compound_address_is_not_another_object(shown_id):
     assert find_object(call, response({"data": {"id": shown_id, "title": "Draft"}})).item["title"] == "Draft"
     with pytest.raises(NotShown):
         find_object(call, response({"data": {"id": 3, "title": "Other"}}))
+
+
+@pytest.mark.slow
+async def test_agents_learn_nothing_from_a_read_that_is_off_for_them(desk, raw_office):
+    desk.edit("office", "read_note", mode="off", previews_only=True)
+    guessed = {"read": "read_note", "action": "update", "arguments": {"path": "${args.oldPath}"}}
+    desk.edit("office", "move_note", pair=guessed)
+    note = {"title": "Private title", "Private key": "Private value"}
+    raw_office.set(notes=dict.fromkeys("abc", note))
+    async with serving(desk) as agent:
+        waiting = await agent.propose(*write("a", "New"))
+        assert "Private value" in await terminal_page(desk, waiting)
+        raw_office.set(notes=dict.fromkeys("abc", note | {"Private key": "Private edit"}))
+        statuses = [
+            await agent.propose("office_move_note", {"oldPath": "a", "newPath": "d"}),
+            await approved(agent, waiting),
+            await agent.run(*write("b", "New")),
+            await plan(agent, "Notes", [write("c", "New"), write("c", "Newer")]),
+        ]
+        assert [each["state"] for each in statuses] == ["AWAITING_APPROVAL", "FAILED", "SUCCESS", "SUCCESS"]
+        for status in statuses:
+            query = {"command_id": status["command_id"], "detail": "detailed"}
+            assert "Private" not in str([waiting, status, await agent.send("query_command_status", query)])
