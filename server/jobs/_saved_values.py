@@ -53,8 +53,11 @@ async def clear_expired_copies(installation: Installation, ports: Ports) -> None
 
 async def expire_saved_values(at: Installation, now_ms: int) -> None:
     """Erase in small transactions, so that commands do not wait for it."""
-    while found := await at.store.read(partial(expired_saved_values, before_ms=now_ms - SAVED_MS, limit=BATCH_MAX)):
+    next_batch = partial(expired_saved_values, before_ms=now_ms - SAVED_MS, limit=BATCH_MAX)
+    after = ""
+    while found := await at.store.read(partial(next_batch, after=after)):
         await at.store.transact(partial(_erase, found, now_ms))
+        after = found[-1]
 
 
 def _erase(digests: list[str], now_ms: int, conn: Connection) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sqlalchemy import Connection, func, or_, select
+from sqlalchemy import Connection, func, or_, select, text
 
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.undo import undo_object_id, undoes, undone_id
@@ -96,8 +96,11 @@ def calls_while_waiting(conn: Connection, root_id: str) -> list[str]:
     return [each for at_ms, each in ended if at_ms >= root.created_at_ms]
 
 
-def expired_saved_values(conn: Connection, before_ms: int, limit: int) -> list[str]:
-    """Return the hashes of readings that were stored before that time, and that no unfinished work needs."""
+def expired_saved_values(conn: Connection, before_ms: int, limit: int, after: str = "") -> list[str]:
+    """Return the hashes of readings that were stored before that time, and that no unfinished work needs.
+
+    They are in order, so `after` continues from the last one.
+    """
     attached, stored = schema.ATTACHMENTS.c, schema.ARTIFACTS.c
     found = (
         select(attached.sha256)
@@ -106,6 +109,9 @@ def expired_saved_values(conn: Connection, before_ms: int, limit: int) -> list[s
         .where(attached.kind.in_((*_KINDS, AttachmentKind.PROPOSED.value)))
         .where(stored.created_at_ms < before_ms, stored.content.is_not(None))
         .where(C.completed_at_ms.is_not(None), C.command_id.not_in(sorted(commands_being_undone(conn))))
+        # The planner may walk either table's index, so both get the bound.
+        .where(attached.sha256 > after, stored.sha256 > after)
+        .order_by(attached.sha256)
     )
     return list(conn.scalars(found.limit(limit)))
 
@@ -114,7 +120,9 @@ def commands_being_undone(conn: Connection) -> set[str]:
     """Return the commands that a waiting or running undo reverses, and those that their plan may still roll back."""
     may_undo = or_(C.command_type == GROUP, C.object_id.startswith(undo_object_id("")))
     command_ids: set[str | None] = set()
-    for root_id in conn.scalars(select(C.command_id).where(ROOTS, UNFINISHED, may_undo)).all():
+    # With the condition and the order of `ix_commands_unfinished`, the planner reads no finished command.
+    unfinished = select(C.command_id).where(text(schema._UNFINISHED_ROOT), may_undo)
+    for root_id in conn.scalars(unfinished.order_by(C.tenant, C.workflow_id, C.command_id)).all():
         saga = registry.load_saga(conn, root_id)
         command_ids.add(undoes(saga.root))
         if is_group(saga.root):
