@@ -43,6 +43,7 @@ SHUT: Final = frozenset(
 )
 """Codes meaning that the journal cannot be opened, or only after a long wait."""
 _FULL: Final = "2"
+_LARGE_BYTES: Final = 10**9
 
 
 def file_symptoms(database: Path) -> Iterator[Symptom]:
@@ -122,6 +123,7 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
     return (
         *(() if at.config.uses_postgresql else (_check_durability(settings["synchronous"], at),)),
         _check_history(changed, at),
+        *_check_size(at, await at.store.read(diagnostics.used_bytes)),
         *_check_archives(at, kept),
         *_check_erasures(*erasures),
         _check_clock(waits.clock_high_ms, now_ms),
@@ -157,6 +159,18 @@ def _check_history(changed: bool, at: Installation) -> Symptom:
         "run `remit confirm-move`."
     )
     return Symptom(code="history_changed", severity=Severity.WARNING, detail=detail, fix=fix)
+
+
+def _check_size(at: Installation, used_bytes: int) -> Iterator[Symptom]:
+    """Suggest archiving for a large journal, unless workers already archive it."""
+    if used_bytes < _LARGE_BYTES or at.config.settings.retention.older_than_days is not None:
+        return
+    detail = f"{used_bytes / 10**9:.1f} GB, and each small change adds about 30 KB"
+    fix = (
+        "Run `remit archive --older-than 180d --shrink` to move old commands out of it, "
+        "or set older_than_days under [retention] to let workers archive daily."
+    )
+    yield Symptom(code="journal_large", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _check_archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:

@@ -122,6 +122,21 @@ def examine_server(conn: Connection) -> ServerCondition:
     )
 
 
+def used_bytes(conn: Connection) -> int:
+    """Return the size of the journal's tables and indexes."""
+    if conn.dialect.name == "sqlite":
+        query = """
+            SELECT (page_count - freelist_count) * page_size
+            FROM pragma_page_count, pragma_freelist_count, pragma_page_size
+        """
+    else:
+        query = """
+            SELECT sum(pg_total_relation_size(oid)) FROM pg_class
+            WHERE relkind = 'r' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'commands'::regclass)
+        """
+    return int(conn.exec_driver_sql(query).scalar_one())
+
+
 def vacuum(engine: Engine, *tables: str) -> int:
     """Rewrite PostgreSQL tables, which blocks access to them, and return the bytes freed. Raises StoreError."""
     import psycopg
