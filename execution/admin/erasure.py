@@ -18,6 +18,7 @@ from execution.ports import Clock
 from execution.store._commands import artifacts, attachments, registry
 from execution.store._maintenance import erased
 from execution.store._maintenance.erased import ErasureRecord
+from execution.store._objects import search_texts
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.writer import Store
@@ -67,8 +68,6 @@ async def reapply_erasures(store: Store, clock: Clock) -> tuple[str, ...]:
 
 
 def _erase_content(conn: Connection, sha256: str, now_ms: int) -> bool:
-    from execution.store._objects import search_texts  # every command loads this module, and few erase anything
-
     was_stored = artifacts.erase(conn, sha256, now_ms)
     attachments.delete_index_entries(conn, sha256)
     search_texts.refresh_owners(conn, [sha256])

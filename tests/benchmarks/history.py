@@ -2,6 +2,8 @@
 
 The history has both kinds: other commands, and repeats or versions of the object in question. It consists of copies of
 real commands. `tests/integration/test_history_cost.py` counts the database's work for the same operations.
+
+A second part compares searches without matches and a worker's start after 2,000 and 20,000 database changes.
 """
 
 import asyncio
@@ -22,6 +24,7 @@ from execution.sagas.publishing._site.take_over import check_take_over
 from execution.store import schema
 from execution.store._approvals import rule_totals
 from execution.store._commands import registry
+from execution.store._maintenance.diagnostics import used_bytes
 from execution.store._objects import name_index
 from server._history.names import resolve_id
 from server._rules.rules import list_rules
@@ -36,13 +39,15 @@ from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor
 from tests.support.desk import furnish
 from tests.support.intents.wallet import SECTIONS, Shop
+from tests.support.large_journal import large_journal_at
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 SMALL, LARGE = 80, 8_000
 """The number of other calls, and of repeats. There are a quarter as many other articles, and versions."""
 ROUNDS = 7
 RATIO_MAX = 1.5
-SCANNING_SEARCH = "search, no match"
+CHANGES = (2_000, 20_000)
+CHANGES_RATIO_MAX = 2
 BATCH = 2_000
 AGE_MS = 3_600_000
 COPIES = sa.Table(
@@ -234,9 +239,7 @@ class History(Shop):
         }
 
     async def operations(self):
-        """Add the calls, and a search that has to scan."""
-        visitor = Visitor(console_app(self.at))
-        await visitor.logs_in()
+        """Add the calls."""
 
         async def refund(order, **more):
             view = await self.refund(order, "0.5", **more)
@@ -250,7 +253,6 @@ class History(Shop):
         return await self.reads() | {
             "a repeat of one key": repeat,
             "a call with a new key": lambda: refund(f"new{self.calls}"),
-            SCANNING_SEARCH: partial(visitor.get, "/commands?q=nowhere"),
         }
 
 
@@ -273,16 +275,18 @@ async def history_at(home, database_url=None):
 
 
 def report(folder):
-    small, large = (2 * size + size // 2 for size in (SMALL, LARGE))
-    print(f"median milliseconds after {small:,} and {large:,} commands, and their ratio (target: at most {RATIO_MAX})")
     asyncio.run(compare("SQLite", folder))
+    asyncio.run(compare_changes("SQLite", folder))
     if program("initdb") is None:
         raise Unavailable("PostgreSQL is not installed; run `make services`")
     with private_postgres(max_wal_size="4GB") as server:
         asyncio.run(compare("PostgreSQL", folder, server))
+        asyncio.run(compare_changes("PostgreSQL", folder, server))
 
 
 async def compare(database, folder, server=None):
+    small, large = (2 * size + size // 2 for size in (SMALL, LARGE))
+    print(f"median milliseconds after {small:,} and {large:,} commands, and their ratio (target: at most {RATIO_MAX})")
     async with AsyncExitStack() as stack:
         both = []
         for size in (SMALL, LARGE):
@@ -296,9 +300,45 @@ async def compare(database, folder, server=None):
             rounds = [[await _ms(each[name]) for each in both] for _ in range(ROUNDS)]
             small, large = map(statistics.median, zip(*rounds, strict=True))
             verdict = "met" if large <= RATIO_MAX * small else "MISSED"
-            if name == SCANNING_SEARCH:
-                verdict = "no target"
             print(f"  {database:12}{name:24}{small:7.1f}{large:8.1f}{large / small:7.2f}  {verdict}")
+
+
+async def compare_changes(database, folder, server=None):
+    """The CPU time is this process's, so only the elapsed time includes the work of PostgreSQL."""
+    print(f"milliseconds after {CHANGES[0]:,} and {CHANGES[1]:,} changes (target: at most {CHANGES_RATIO_MAX} times)")
+    print(f"  {'':40}{'median CPU':>22}{'shortest elapsed':>22}")
+    async with AsyncExitStack() as stack:
+        both = []
+        checks = []
+        sizes = []
+        for count in CHANGES:
+            url = server and server.create_database(f"changes{count}")
+            journal = await stack.enter_async_context(large_journal_at(folder / f"{database}-changes{count}", url))
+            await journal.grow(count)
+            if server:
+                server.sql("VACUUM ANALYZE", f"changes{count}")
+            sizes.append(await journal.at.store.read(used_bytes))
+            both.append(journal.searches() | {"a worker's start": journal.start_worker})
+            checks.append(journal.check_checkpoints)
+        for name in both[0]:
+            print(f"  {database:12}{name:28}{await _comparison([each[name] for each in both], ROUNDS)}")
+        print(f"  {database:12}{'its background check':28}{await _comparison(checks, rounds=1)}")
+    bytes_per_change = (sizes[1] - sizes[0]) / (CHANGES[1] - CHANGES[0])
+    print(f"  {database:12}each change takes {bytes_per_change / 1000:.1f} KB")
+
+
+async def _comparison(operations, rounds):
+    cpu_ms = ([], [])
+    elapsed_ms = ([], [])
+    for _ in range(rounds):
+        for side, operation in enumerate(operations):
+            began = time.process_time()
+            elapsed_ms[side].append(await _ms(operation))
+            cpu_ms[side].append((time.process_time() - began) * 1000)
+    pairs = [list(map(statistics.median, cpu_ms)), list(map(min, elapsed_ms))]
+    is_met = all(large <= CHANGES_RATIO_MAX * small for small, large in pairs)
+    figures = "".join(f"{small:7.1f}{large:8.1f}{large / small:7.2f}" for small, large in pairs)
+    return f"{figures}  {'met' if is_met else 'MISSED'}"
 
 
 async def _ms(operation):

@@ -23,6 +23,8 @@ async def test_encrypted_saved_values_are_restored(release, tmp_path):
 
     async with upgraded(old, calls) as (agent, finished):
         assert notes.files() == ORIGINAL | {"done.env": "COLOR=blue\n", "waiting.env": "COLOR=blue\n"}
+        found = await agent.send("query_command_status", {"search": "WAITING.env"})
+        assert len(found["commands"]) == 1
         await undo_all(agent, finished)
     assert notes.files() == ORIGINAL
-    assert not [file for file in old.path.glob("remit.db*") if SECRET.encode() in file.read_bytes()]
+    assert not [file for file in old.path.glob("remit.db*") if SECRET.lower().encode() in file.read_bytes().lower()]

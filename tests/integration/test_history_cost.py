@@ -8,7 +8,7 @@ import asyncio
 import os
 import sqlite3
 from collections import Counter
-from contextlib import contextmanager, nullcontext
+from contextlib import aclosing, contextmanager, nullcontext
 from functools import partial
 from unittest.mock import patch
 
@@ -17,7 +17,9 @@ import pytest
 from sqlalchemy import select
 
 from capabilities.revocation import RevocationKind, RevocationScope
+from execution.bus.memory import MemoryBus
 from execution.core._calls.order import WriteOrder
+from execution.core._calls.undo import SAVED_MS
 from execution.core.identity import generation_suffix
 from execution.store import schema
 from execution.store._access import authority
@@ -28,10 +30,14 @@ from execution.store._objects import tool_calls, undone
 from execution.views._kept_drafts import earlier_kept_drafts
 from server.agent_api._earlier_edits import earlier_edits
 from server.agent_api.tools import IncomingToolCall
+from server.app import open_installation
 from server.console.app import console_app
+from server.intents.ports import worker_systems
+from server.jobs._saved_values import expire_saved_values
 from tests.benchmarks.history import history_at
 from tests.server.console.visitor import Visitor
 from tests.support.intents.wallet import shop as shop
+from tests.support.large_journal import large_journal_at
 from tests.support.sampling import sampled
 
 EARLY, LATE = 100, sampled(1_000, full=3_000)
@@ -273,6 +279,52 @@ async def test_searches_metrics_rule_lists_and_edit_lookups_do_not_grow(steps, t
     slack = Counter(rounding=20 if url else 100)
     grown = [f"{name}: {most}" for name, both in work.items() if (most := growth(both[0] + slack, both[1]))]
     assert not grown, "\n".join(grown)
+
+
+async def open_and_sweep(journal):
+    async with open_installation(journal.at.config) as at, aclosing(worker_systems(at)) as outside:
+        await at.worker(outside.ports, MemoryBus()).sweep()
+
+
+async def work_of(operation, journal, steps):
+    with rows_read(journal.at.store, steps) if journal.at.config.uses_postgresql else nullcontext():
+        steps.clear()
+        await operation()
+    return steps.copy()
+
+
+@pytest.mark.parametrize("on_postgresql", [False, pytest.param(True, marks=pytest.mark.services)])
+async def test_a_search_without_matches_and_a_start_do_not_grow(steps, tmp_path, request, on_postgresql):
+    """Both journals are longer than the number of recent commands that every page examines."""
+    url = request.getfixturevalue("postgres_url") if on_postgresql else None
+    work = {}
+    async with large_journal_at(tmp_path, url) as journal:
+        for size in (220, 1_220):
+            await journal.grow(size)
+            if url:
+                with psycopg.connect(url, autocommit=True) as conn:
+                    conn.execute("VACUUM ANALYZE")
+            for name, operation in (journal.searches() | {"start": partial(open_and_sweep, journal)}).items():
+                counted = await work_of(operation, journal, steps)
+                del counted["attachments"]  # PostgreSQL scans so small a table for the inbox's count on each page
+                work.setdefault(name, []).append(counted)
+    allowed = 800 if url else 2_000  # reading one row takes SQLite at least four steps
+    grown = {name: late - early for name, (early, late) in work.items() if late.total() > early.total() + allowed}
+    assert not grown, str(grown)
+
+
+async def test_expiry_reads_the_journal_once_however_many_batches_it_takes(steps, tmp_path, monkeypatch):
+    work = []
+    for batch in (1_000, 10):
+        monkeypatch.setattr("server.jobs._saved_values.BATCH_MAX", batch)
+        async with large_journal_at(tmp_path / str(batch)) as journal:
+            await journal.grow(200)
+            now_ms = journal.at.clock.now_ms()
+            expired = partial(saved_values.expired_saved_values, before_ms=now_ms, limit=1_000)
+            assert len(await journal.at.store.read(expired)) >= 200
+            work.append(await work_of(partial(expire_saved_values, journal.at, now_ms + SAVED_MS), journal, steps))
+            assert await journal.at.store.read(expired) == []
+    assert growth(*work) == []
 
 
 @contextmanager

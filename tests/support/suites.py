@@ -74,6 +74,7 @@ SLOW = (
     "tests/integration/test_request_advice.py",
     "tests/integration/test_request_ids.py",
     "tests/integration/test_respelled_requests.py",
+    "tests/integration/test_search_index.py",
     "tests/matrix/",
     "tests/pipelines/",
     "tests/property/test_rendering.py",

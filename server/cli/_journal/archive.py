@@ -61,7 +61,7 @@ def move(
         with progress_bar("Archiving", hidden=as_json):
             done = await archive_old_commands(at, older_than_s)
             if shrink and at.config.uses_postgresql:
-                freed = vacuum(at.store.engine, "events", "artifacts")
+                freed = vacuum(at.store.engine, "events", "artifacts", "search_texts", "search_filters")
             else:
                 freed = vacuum_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
