@@ -44,7 +44,9 @@ PAGE_READ_S: Final = 10.0
 """How long a proposal waits for its diff."""
 _KEPT_MAX: Final = 500
 _UNGUARDED: Final = "If someone changes it before the call runs, their change may be overwritten"
-_ONLY_NAMED: Final = f"Remit cannot show what this replaces or deletes, if anything. {_UNGUARDED}."
+_NO_GUARD: Final = "does not check for other people's edits"
+_ONLY_NAMED: Final = f"Remit cannot show what this replaces or deletes, if anything, and {_NO_GUARD}."
+_NOT_FOUND: Final = "the read did not find it"
 
 
 async def preview_call(watch: PairWatch, inverse: PairInverse, ctx: DeclaredContext) -> Result | bool:
@@ -112,7 +114,7 @@ def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse
     pair = call.pair
     may_be_new = pair.is_guarded and (pair.absent or pair.raw or call.method == "PUT")
     if state.item is None and not may_be_new:
-        return _unread(call, ctx, "the read did not find it")
+        return _unread(call, ctx, _NOT_FOUND)
     if pair.action == "count":
         return _count(state, ctx)
     if not pair.is_guarded:
@@ -124,7 +126,8 @@ def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
     problem = f"Remit could not read the {call.pair.noun}, because {reason}"
     if call.pair.is_guarded:
         _refuse_uncompared_cut_text(call, call.given, ctx)
-        return _unguarded(call, ctx, problem)
+        may_create = reason == _NOT_FOUND and not call.deletes_something
+        return _unguarded(call, ctx, problem, may_create=may_create)
     unknown = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
     return PreviewData(changes_json=_as_json(ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED)), ctx))
 
@@ -136,8 +139,13 @@ def _refuse_uncompared_cut_text(call: PairedCall, values: Any, ctx: DeclaredCont
         raise Unprepared(FailureClass.BUSINESS, CUT_TEXT)
 
 
-def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str) -> PreviewData:
+def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str, *, may_create: bool) -> PreviewData:
     text = f"{problem}. Whatever the call replaces or deletes is not shown or saved. {_UNGUARDED}"
+    if may_create:
+        text = (
+            f"The {call.pair.noun} may be new, because {_NOT_FOUND}. "
+            f"If it exists when the call runs, Remit saves nothing of it and {_NO_GUARD}"
+        )
     change = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
     warning = ""
     if call.pair.confirmed:  # whoever signed a rule for it has counted on its undo, so this asks for a person

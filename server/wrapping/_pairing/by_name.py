@@ -218,9 +218,13 @@ def _deletes_all_of_it(match: Match) -> bool:
 
 def _are_deletion_options(arguments: list[Argument]) -> bool:
     """The page warns about an option that a call sets."""
-    return all(
-        not each.is_required or each.kind == "boolean" or each.words[-1] in _DELETION_OPTIONS for each in arguments
-    )
+    required = [each for each in arguments if each.is_required and not _is_formality(each)]
+    return all(each.kind == "boolean" or each.words[-1] in _DELETION_OPTIONS for each in required)
+
+
+def _is_formality(argument: Argument) -> bool:
+    """Whether an argument of a deletion has no influence on what it deletes."""
+    return argument.words[0] in ("confirm", "confirmation", "reason")
 
 
 def _names_related_object(match: Match) -> bool:
@@ -271,7 +275,7 @@ def _pair(candidate: _Candidate, tools: list[Signature]) -> Pair:
         conditions += _object_conditions(match, tools)
     options = [each for each in match.write.arguments if each.is_option]
     if candidate.effect is _Effect.DELETES:  # the page warns about any other argument
-        options += [each for each in match.unused if each.words[0] in ("confirm", "confirmation", "reason")]
+        options += [each for each in match.unused if _is_formality(each)]
     elif match.write.selector:
         options.insert(0, match.write.selector)
     return Pair(

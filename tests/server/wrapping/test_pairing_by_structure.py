@@ -188,3 +188,9 @@ def test_a_request_gets_the_list_above_it_or_the_object_that_it_acts_on(write, d
     }
     pair = guess_pairs(tables)["write"][0].table()
     assert (pair["read"], pair["action"], *(pair.keys() & {"find", "part"})) == expected
+
+
+def test_a_required_confirmation_does_not_make_a_deletion_one_of_a_part():
+    found = guessed(table("read", "read_note path"), table("ask", "delete_note path confirmPath"))
+    (pair,) = found["delete_note"]
+    assert (pair["action"], pair["ignore"]) == ("delete", ["confirmPath"])
