@@ -24,6 +24,8 @@ TOKEN_VARIABLE: Final = "REMIT_TOKEN"  # noqa: S105 (the name of a variable)
 INPUT: Final = "remit-token"
 _CALL_S_MAX: Final = 630
 """Remit ends every call itself, a slow server's read after at most 600 seconds. Some clients would give up earlier."""
+_CODEX_SCHEMA_LIMIT: Final = {"tool_input_schema_max_bytes": 16_000}
+"""Codex removes every description from a larger schema. Its default of 5,000 is too small for `propose_publish`."""
 _EDITOR_VARIABLE: Final = (
     r"\$\{(?P<editor>(?:env|input|config|command|workspaceFolder):[^}]*"
     r"|userHome|workspaceFolder(?:Basename)?|workspaceRoot|pathSeparator|/)\}"
@@ -233,11 +235,13 @@ class Codex(ClientProfile):
             "required": True,  # otherwise Codex starts the first turn without waiting for the tools
             "startup_timeout_sec": 60,
             "tool_timeout_sec": _CALL_S_MAX,
+            **_CODEX_SCHEMA_LIMIT,
         }
         return {"mcp_servers": {SERVER: entry}}
 
     def http_configuration(self, gateway: GatewayConnection) -> Document:
-        return {"mcp_servers": {SERVER: {"url": gateway.url, "bearer_token_env_var": TOKEN_VARIABLE}}}
+        entry = {"url": gateway.url, "bearer_token_env_var": TOKEN_VARIABLE, **_CODEX_SCHEMA_LIMIT}
+        return {"mcp_servers": {SERVER: entry}}
 
 
 class Gemini(ClientProfile):

@@ -73,6 +73,10 @@ def test_a_read_and_a_plan_reach_remit_without_a_prompt(report):
     assert "PLAN_CALLS" in report["through_remit"]["plan"]
 
 
+def test_the_model_gets_the_descriptions_of_a_tool_as_large_as_propose_publish(report):
+    assert report["through_remit"]["has_descriptions"]
+
+
 def test_the_link_comes_first_and_a_write_approved_after_a_long_wait_finishes(report):
     proposed, first_wait, *_, last_wait = report["through_remit"]["write"]
     assert "/approvals/cmd_" in proposed + first_wait

@@ -14,7 +14,12 @@ REACH = GatewayConnection(
     remit=("/opt/my tools/remit",), url="http://127.0.0.1:1/mcp", home=Path("/h"), token_file=Path("/h/é")
 )
 ENTRY = {"command": "/opt/my tools/remit", "args": ["connect", REACH.url, "--token-file", "/h/é", "--brief"]}
-CODEX_ENTRY = ENTRY | {"required": True, "startup_timeout_sec": 60, "tool_timeout_sec": 630}
+CODEX_ENTRY = ENTRY | {
+    "required": True,
+    "startup_timeout_sec": 60,
+    "tool_timeout_sec": 630,
+    "tool_input_schema_max_bytes": 16_000,
+}
 
 
 def add(host, file):

@@ -15,6 +15,7 @@ import urllib.request
 from pathlib import Path
 from typing import Final
 
+from server.agent_api._tool_texts import publish_schema
 from tests.stage import starter
 from tests.support.services import wait_until
 from tests.testbeds.agents.isolation import start_loopback
@@ -26,6 +27,9 @@ START_MAX_S: Final = 300
 BLOCKED: Final = ("get_salaries", "erase_note")
 REMIT: Final = Path(sys.executable).with_name("remit")
 STATUS: Final = "query_command_status"
+TEXT_DESCRIPTION: Final = "The words to keep in the note."
+LARGE_SCHEMA: Final = {"text": {"type": "string", "description": f"{TEXT_DESCRIPTION} {publish_schema()}"}}
+"""As large as Remit's largest schema, because some programs shorten a large one."""
 
 
 class Journey:
@@ -37,7 +41,7 @@ class Journey:
         self.report: dict[str, object] = {}
         self.remit: subprocess.Popen[bytes] | None = None
         reads = (tool(name, read_only=True) for name in ("get_note", "get_salaries"))
-        self.server = Upstream(folder / "server", *reads, tool("save_note"), tool("erase_note"))
+        self.server = Upstream(folder / "server", *reads, tool("save_note", LARGE_SCHEMA), tool("erase_note"))
         program.environment["REMIT_HOME"] = str(self.home)
 
     def run(self) -> None:
@@ -115,6 +119,7 @@ class Journey:
         calls = [{"tool": "propose_notes_save_note", "arguments": {"text": text}} for text in ("one", "two")]
         seen["plan"] = yield Call("propose_plan", {"title": "Save two notes", "calls": calls, "preview": True})
         proposed = yield Call("propose_notes_save_note", {"arguments": {"text": "café"}, "wait_seconds": 0})
+        seen["has_descriptions"] = TEXT_DESCRIPTION in json.dumps(self.program.model.request)
         command_id = re.search(r"cmd_\w+", proposed)[0]
         results = seen["write"] = [proposed]
         person = threading.Timer(self.approval_after_s, self.approve, [command_id])
