@@ -23,7 +23,7 @@ def with_reason(text: ToolText, *, is_brief: bool = False) -> ToolText:
         return text
     schema = {"type": "string"}
     if not is_brief:
-        schema["description"] = "Why, for the approver."
+        schema["description"] = "Why you propose this. The approver reads it."
     properties = {**text.input_schema["properties"], REASON: schema}
     return replace(text, input_schema={**text.input_schema, "properties": properties})
 

@@ -42,12 +42,15 @@ PROPOSE: Final = ToolText(
     name="propose_publish",
     title="Propose to publish an article",
     description=(
-        "Propose a new post or page, edits, a draft, a takedown or an undo. A person approves it. The "
-        "same values return the same command, so retry after a timeout. Any change needs the next version.\n"
-        "Read an existing post with query_command_status, then send its `edit.arguments` with only "
-        "`replacements`, `append`, `unpublish` or the changed fields; the rest stays. Put other posts in "
-        "`more_edits`. Otherwise a version replaces the whole article, and omitted fields are removed. Send "
-        "site, article_id and version, except with `undo`. Comments are not supported.\n"
+        "Propose a change to a WordPress site. A person approves it.\n"
+        "A new post or page needs site, article_id, version=1, title and content.\n"
+        "An edit needs a read first: call query_command_status with `post`. Send the result's `edit.arguments` with "
+        "`replacements`, `append` or the changed fields. The rest stays. Put other posts in `more_edits`.\n"
+        "Withdrawing a post needs the same `edit.arguments`, and unpublish=true.\n"
+        "Reversing a command, or cancelling one that waits, needs only `undo`.\n"
+        "To correct a proposal, send it again with the next version. Without `edit.arguments`, a version replaces the "
+        "whole article, and omitted fields are removed.\n"
+        "The same values return the same command, so retry after a timeout. Readers' comments are not supported.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "Coffee", '
         '"content": "Use water."}'
     ),
@@ -95,8 +98,8 @@ QUERY: Final = ToolText(
     open_world=True,
 )
 _GENERAL_DESCRIPTIONS: Final = {
-    "article_id": "Not needed here: use object_id.",
-    "search": "Words in a command's title or key.",
+    "article_id": "Only for WordPress articles. For any other object, use `object_id`.",
+    "search": "Find your commands by words in their titles or keys.",
 }
 QUERY_WITHOUT_SITES: Final = replace(
     QUERY,

@@ -159,11 +159,13 @@ Terms = Annotated[tuple[Term, ...], Field(strict=False, max_length=30)]
 Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
 CommandId = Annotated[str, Field(pattern=r"^cmd" + _ULID)]
-Preview = Annotated[bool, Field(description="Dry run. Records nothing.")]
-RepeatOf = Annotated[CommandId | None, Field(description="Finished command to run again. Not a retry.")]
+Preview = Annotated[bool, Field(description="Only describe what would happen, and propose nothing.")]
+RepeatOf = Annotated[
+    CommandId | None, Field(description="ID of a finished command to run a second time. Omit it when you retry.")
+]
 WaitSeconds = Annotated[
     int,
-    Field(ge=0, le=WAIT_S_MAX, description="Wait for a result."),
+    Field(ge=0, le=WAIT_S_MAX, description="Seconds to wait for a result before the call returns."),
 ]
 
 
@@ -255,9 +257,16 @@ _PlainObject = Annotated[dict[str, Any], AfterValidator(_require_plain_json), _F
 _JsonLd = Annotated[_PlainObject, BeforeValidator(_list_as_graph)]
 MoreEdits = Annotated[
     Annotated[tuple[Annotated[dict[str, Any], _FREE_OBJECT], ...], Field(strict=False, max_length=50)] | None,
-    Field(description="More such edits, one approval."),
+    Field(
+        description=(
+            "Edits of other posts, under the same approval. Each item has that post's `edit.arguments` and its changes."
+        )
+    ),
 ]
-Undo = Annotated[CommandId | None, Field(description="ID to reverse or withdraw. Send it alone.")]
+Undo = Annotated[
+    CommandId | None,
+    Field(description="ID of a finished command to reverse, or of a waiting one to cancel. Send it alone."),
+]
 
 
 class PublishOptions(StrictArguments):
@@ -273,87 +282,162 @@ class PublishOptions(StrictArguments):
 class ProposePublish(StrictArguments):
     """Arguments of propose_publish."""
 
-    article_id: Segment = Field(description="ID for all its versions: a-z, 0-9, . _ -")
-    version: int = Field(ge=1, le=1_000_000, description="1 for a new article, else next_version.")
-    site: Segment = Field(description="Its name, from query_command_status.")
-    base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
-        default=None, description="From `edit.arguments` of a read."
+    article_id: Segment = Field(
+        description="Your name for the article, the same in all its versions. Use a-z, 0-9, . _ -"
     )
-    replacements: Replacements | None = Field(default=None, description="Edit: `old` must occur once, unless `all`.")
+    version: int = Field(
+        ge=1,
+        le=1_000_000,
+        description="1 for a new article. For a change, the version in `edit.arguments` or a status's `next_version`.",
+    )
+    site: Segment = Field(description="The site's name. query_command_status with detail=detailed lists the names.")
+    base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
+        default=None,
+        description="The state of the post that an edit starts from. Copy it from `edit.arguments` of a read.",
+    )
+    replacements: Replacements | None = Field(
+        default=None,
+        description=(
+            "In an edit, passages of the content to replace. `old` must occur exactly once, unless `all` is true."
+        ),
+    )
     prepend: Annotated[str, AfterValidator(_reject_nul)] | None = Field(
-        default=None, min_length=1, description="Edit: add first."
+        default=None, min_length=1, description="In an edit, text to add before the content."
     )
     append: Annotated[str, AfterValidator(_reject_nul)] | None = Field(
-        default=None, min_length=1, description="Edit: add last."
+        default=None, min_length=1, description="In an edit, text to add after the content."
     )
     clear: Annotated[tuple[Clearable, ...], Field(strict=False, max_length=12)] | None = Field(
-        default=None, description="Edit: fields to empty."
+        default=None, description="In an edit, the fields to empty. An empty value does not clear a field."
     )
-    unpublish: bool = Field(default=False, description="Take down or unschedule. No changes or more_edits.")
-    redirect_to: Line | None = Field(default=None, max_length=1_000, description="With unpublish: a site URL.")
+    unpublish: bool = Field(
+        default=False,
+        description="Turn a published or scheduled post into a draft. Do not combine it with changes or `more_edits`.",
+    )
+    redirect_to: Line | None = Field(
+        default=None,
+        max_length=1_000,
+        description="With `unpublish`, the URL on the same site to send the post's readers to.",
+    )
     more_edits: MoreEdits = None
     undo: Undo = None
     title: Annotated[Title | None, AfterValidator(_required_title)] = Field(
         default=None,
         validate_default=True,
-        description="Plain text. Optional in edits.",
+        description="The post's title, as plain text. Required, except in an edit.",
     )
     content: Annotated[str, AfterValidator(_reject_nul)] | None = Field(
         default=None,
         min_length=1,
-        description="Full text, no title. Images: ![alt](media:ID or URL). Default max 256 KiB.",
+        description=(
+            "The post's whole text without its title, by default up to 256 KiB. "
+            "Write a picture as ![alt](media:ID) or ![alt](URL)."
+        ),
     )
     payload_ref: Annotated[str, Field(max_length=200, pattern=r"^artifact://[a-z0-9][a-z0-9./_-]*$")] | None = Field(
-        default=None, description="Content as artifact://sha256/HASH."
+        default=None, description="A stored text to use instead of `content`, as artifact://sha256/HASH."
     )
     content_format: Literal["markdown", "html", "blocks", "text"] = Field(
         default="markdown",
-        description="blocks: WordPress markup.",
+        description="The format of the text that you send. `blocks` is WordPress block markup.",
     )
     post_type: Annotated[str, Field(max_length=20)] | None = Field(
-        default=None, description="post (default), page or custom."
+        default=None, description="What to publish: post (the default), page, or a custom post type's name."
     )
     take_over: bool = Field(
         default=False,
-        description="Replace another's post at `slug`, only if asked.",
+        description="Replace the post at `slug` although someone else created it. Set it only if the user asks.",
     )
     slug: Annotated[str, Field(max_length=200), AfterValidator(_validate_slug)] | None = Field(
         default=None,
-        description="URL's end, like plum-jam-2.",
+        description="The last part of the post's URL, such as plum-jam-2. The default comes from the title.",
     )
     excerpt: Annotated[str, AfterValidator(_validate_excerpt)] | None = Field(
-        default=None, max_length=1_000, description="Teaser, plain text."
+        default=None, max_length=1_000, description="The summary shown in lists of posts, as plain text."
     )
-    meta_description: Line | None = Field(default=None, max_length=320, description="Search snippet.")
+    meta_description: Line | None = Field(
+        default=None, max_length=320, description="The description that search engines show for the post."
+    )
     seo: Annotated[Annotated[_Seo, _SEO_SCHEMA] | None, BeforeValidator(_given_seo)] = Field(
-        default=None, description="Search fields."
+        default=None,
+        description=(
+            "Settings for search engines: the SEO title, the focus keyphrase, the canonical URL, and whether to index"
+            " the post."
+        ),
     )
-    categories: Terms | None = Field(default=None, description='Names, e.g. ["Tea > Green"].')
-    primary_category: Reference | None = Field(default=None, description="One of them.")
-    tags: Terms | None = Field(default=None, description="Names. May be new.")
+    categories: Terms | None = Field(
+        default=None, description='Names of all the post\'s categories. Write a subcategory as "Tea > Green".'
+    )
+    primary_category: Reference | None = Field(
+        default=None, description="Which of the post's categories is its main one, as used in its URL."
+    )
+    tags: Terms | None = Field(default=None, description="Names of all the post's tags, which may include new ones.")
     featured_image: (
         Annotated[str, BeforeValidator(_validate_image_source), AfterValidator(_require_stored_image)] | None
-    ) = Field(default=None, description="Media ID, URL, data: URL, or POST bytes to /uploads.")
-    featured_image_alt: Line | None = Field(default=None, max_length=200, description="Alt text, if uploaded.")
-    structured_data: _JsonLd | None = Field(default=None, description="Whole JSON-LD. `replacements` skip it.")
-    sources: Links | None = Field(default=None, description="URLs, for the approver.")
-    show_sources: bool = Field(default=False, description="List them for readers.")
+    ) = Field(
+        default=None,
+        description=(
+            "The post's main picture: a media ID, a URL, a data: URL, or the reference that a POST to /uploads returns."
+        ),
+    )
+    featured_image_alt: Line | None = Field(
+        default=None,
+        max_length=200,
+        description="Alt text for a `featured_image` that is not in the media library yet.",
+    )
+    structured_data: _JsonLd | None = Field(
+        default=None,
+        description="The post's complete JSON-LD. To change it, send all of it: `replacements` do not reach it.",
+    )
+    sources: Links | None = Field(
+        default=None,
+        description="URLs of the article's sources. Only the approver sees them, unless `show_sources` is true.",
+    )
+    show_sources: bool = Field(default=False, description="Also list `sources` in the article for its readers.")
     publish_at: Annotated[str, Field(max_length=TEXT_CHARS_MAX), AfterValidator(_normalize_timestamp)] | None = Field(
         default=None,
-        description="2026-12-01T09:00:00+01:00 or 2026-12-01T09:00:00[Europe/Berlin].",
+        description=(
+            "A future time to publish at, such as 2026-12-01T09:00:00+01:00 or 2026-12-01T09:00:00[Europe/Berlin]."
+        ),
     )
-    replace_scheduled: bool = Field(default=False, description="Cancel an approved schedule.")
-    notify: Lists | None = Field(default=None, description="List names, not addresses.")
+    replace_scheduled: bool = Field(
+        default=False, description="Cancel an earlier version of this article that is approved and waits for its time."
+    )
+    notify: Lists | None = Field(
+        default=None, description="Names of configured mailing lists to notify after publishing, not email addresses."
+    )
     skip_steps: Annotated[tuple[Segment, ...], Field(strict=False, max_length=20)] | None = Field(
-        default=None, description="Steps after the change to leave out, only if asked."
+        default=None,
+        description="Steps that normally follow a publication, to leave out this time. Set it only if the user asks.",
     )
-    author: Reference | None = Field(default=None, description="User name or ID.")
-    date: Reference | None = Field(default=None, description="Past date: 2024-05-03.")
-    parent: Reference | None = Field(default=None, description='Page URL, title, ID or "none".')
-    comment_status: Literal["open", "closed"] | None = Field(default=None, description="Allow comments?")
-    custom_fields: _PlainObject | None = Field(default=None, description="Meta, ACF, taxonomies.")
-    language: Reference | None = Field(default=None, description="A code, e.g. de.")
-    status: Literal["draft", "publish"] | None = Field(default=None, description="Default: publish; an edit keeps it.")
+    author: Reference | None = Field(default=None, description="The post's author, as a WordPress user's name or ID.")
+    date: Reference | None = Field(
+        default=None,
+        description="A past date to show on the post, such as 2024-05-03. To schedule it, use `publish_at`.",
+    )
+    parent: Reference | None = Field(
+        default=None, description='The parent of a page, by URL, title or ID. "none" moves the page to the top level.'
+    )
+    comment_status: Literal["open", "closed"] | None = Field(
+        default=None, description="Whether readers may comment on the post."
+    )
+    custom_fields: _PlainObject | None = Field(
+        default=None,
+        description=(
+            "Values of post meta, ACF fields and custom taxonomies, by name. "
+            "query_command_status with read=fields lists them."
+        ),
+    )
+    language: Reference | None = Field(
+        default=None, description="The post's language code on a multilingual site, such as de."
+    )
+    status: Literal["draft", "publish"] | None = Field(
+        default=None,
+        description=(
+            "Whether to save a draft or publish. "
+            "By default, a new article is published and an edit keeps the post's status."
+        ),
+    )
     preview: Preview = False
     repeat_of: RepeatOf = None
     wait_seconds: WaitSeconds = 3
@@ -373,36 +457,65 @@ class ProposeProvisioning(StrictArguments):
 class QueryCommandStatus(StrictArguments):
     """Arguments of query_command_status."""
 
-    command_id: CommandId | None = Field(default=None, description="ID from a proposal.")
-    idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
-        default=None, description="Instead of command_id."
+    command_id: CommandId | None = Field(
+        default=None, description="ID of the command whose status you want. A proposal returns it."
     )
-    request_id: str | None = Field(default=None, description="Instead of command_id.")
+    idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
+        default=None, description="Find a command by the `idempotency_key` in its status."
+    )
+    request_id: str | None = Field(default=None, description="Find your latest command with this ticket or job ID.")
     detail: Literal["concise", "detailed"] = Field(
         default="concise",
-        description="detailed: all steps; with no ID, your names and limits.",
+        description=(
+            "`detailed` adds every step to a status. Without an ID, it adds the names and limits that you may use."
+        ),
     )
     cursor: Annotated[str, Field(max_length=35, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
-        default=None, description="Next page. Repeat the rest."
+        default=None, description="The `cursor` of a result, to get its next page. Repeat the other arguments."
     )
-    wait_seconds: int = Field(default=0, ge=0, le=WAIT_S_MAX, description="Wait for a change.")
-    until: Literal["done"] | None = Field(default=None, description="Wait through the approval, up to 30 s.")
-    attempt: int | None = Field(default=None, ge=0, description="With until: 1, 2, 3 for each wait.")
-    article_id: Segment | None = Field(default=None, description="Its latest status and next_version.")
-    object_id: Link | None = Field(default=None, description="Likewise, for any object.")
-    site: Segment | None = Field(default=None, description="Only this site, service or place.")
-    for_edit: bool = Field(default=False, description="With an ID: adds `edit`.")
-    unfinished: bool = Field(default=False, description="Only what is waiting or running.")
-    search: Link | None = Field(default=None, description="Find by words or URL.")
+    wait_seconds: int = Field(
+        default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for the command to end or to need a person."
+    )
+    until: Literal["done"] | None = Field(
+        default=None, description="Wait up to 30 seconds for the command to end, even while it awaits approval."
+    )
+    attempt: int | None = Field(
+        default=None, ge=0, description="With `until`, the number of this wait: 1, then 2, and so on."
+    )
+    article_id: Segment | None = Field(
+        default=None, description="Get the status of this article's latest command, and its `next_version`."
+    )
+    object_id: Link | None = Field(
+        default=None, description="Get the status of the latest command on this object, such as an order."
+    )
+    site: Segment | None = Field(
+        default=None, description="Limit the query to the site, service or place with this name."
+    )
+    for_edit: bool = Field(
+        default=False,
+        description="Add `edit` to a command's status, with the arguments for proposing its next version.",
+    )
+    unfinished: bool = Field(default=False, description="List only the commands that are waiting or running.")
+    search: Link | None = Field(
+        default=None,
+        description="Words or a URL to find in posts and in your proposals. With `read`, it narrows that list.",
+    )
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(
-        default=None, description="Read a post by URL, ID or title."
+        default=None,
+        description="URL, ID or title of a post or page to read. The result has the `edit.arguments` for changing it.",
     )
     read: (
         Literal["posts", "pages", "parts", "categories", "tags", "authors", "media", "missing_alt", "fields", "seo"]
         | None
-    ) = Field(default=None, description="List. parts: footer, patterns, menus.")
-    category: Reference | None = Field(default=None, description="List its posts (name or ID).")
-    tag: Reference | None = Field(default=None, description="Like category.")
+    ) = Field(
+        default=None,
+        description=(
+            "What to list from the site. `parts` are footers, patterns and menus, `missing_alt` pictures without alt "
+            "text, `fields` custom fields, and `seo` the posts' search settings."
+        ),
+    )
+    category: Reference | None = Field(default=None, description="List the posts in the category with this name or ID.")
+    tag: Reference | None = Field(default=None, description="List the posts that have the tag with this name or ID.")
 
 
 A = TypeVar("A", bound=StrictArguments)

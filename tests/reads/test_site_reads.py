@@ -165,7 +165,7 @@ async def test_with_several_sites_the_agent_is_asked_to_choose(room):
 async def test_the_tool_list_stays_small_and_its_examples_work(room):
     tools = [as_listed(text).model_dump(mode="json", by_alias=True, exclude_none=True) for text in room.tools.texts]
     assert [tool["name"] for tool in tools] == ["propose_publish", "query_command_status"]
-    assert len(json.dumps({"tools": tools})) <= 23_500
+    assert len(json.dumps({"tools": tools})) <= 27_500
     examples = [(tool["name"], json.loads(text)) for tool in tools for text in re.findall("{.*}", tool["description"])]
     assert {"post", "search", "read", "content"} <= {name for _, arguments in examples for name in arguments}
     for tool, arguments in examples:
