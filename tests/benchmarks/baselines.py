@@ -1,13 +1,10 @@
-"""Provides what Remit is compared with, the last release and the peers, and prints comparisons."""
+"""Provides the peers that Remit is compared with, and prints comparisons."""
 
 import os
 import subprocess
 import sys
 from pathlib import Path
 
-from tests.repo.tree import ROOT
-
-RELEASE = "becd991"
 SCRIPTS = Path(__file__).with_name("scripts")
 PINS = Path(__file__).with_name("peers.txt")
 RUN_MAX_S = 600
@@ -26,15 +23,6 @@ def output_of(*command, **options):
     if done.returncode:
         raise Unavailable(done.stderr.decode().strip().rpartition("\n")[2] or f"exit status {done.returncode}")
     return done.stdout
-
-
-def release_source(folder, commit=RELEASE):
-    """Return the tree of a release, extracted from git history."""
-    source = folder / commit
-    if not source.exists():
-        archive = output_of("git", "archive", f"--prefix={commit}/", commit, cwd=ROOT)
-        output_of("tar", "-x", input=archive, cwd=folder)
-    return source
 
 
 def peers_folder():

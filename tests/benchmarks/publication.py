@@ -9,14 +9,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.benchmarks.baselines import RELEASE, SCRIPTS, Unavailable, print_ratio, release_source
+from tests.benchmarks.baselines import SCRIPTS, Unavailable, print_ratio
 from tests.e2e.world import ROUNDS_MAX, Home, environment, served
 from tests.repo.tree import ROOT
 
 ARTICLE_BYTES = 7_000
 WARM_UP = 3
 ROUNDS = 5
-PER_ROUND = 6
+PER_ROUND = 3
 SECTION = """\
 ## Bed {name}
 
@@ -35,23 +35,17 @@ Climbing kinds need their poles before they sprout, because driving a pole in la
 
 
 def report(folder):
-    print("server CPU per whole publication (7 KB of Markdown, sandbox, MCP over stdio)")
+    print("server CPU per whole publication (Markdown, sandbox, MCP over stdio)")
     if sys.platform != "linux":
         raise Unavailable("the server's CPU time is read from Linux's /proc")
-    sources = {"Remit": ROOT}
-    try:
-        sources[RELEASE] = release_source(folder)
-    except Unavailable as error:
-        print(f"  {RELEASE:12}not measured: {error}")
-    with contextlib.ExitStack() as stack:
-        running = [stack.enter_context(publisher(tree, folder / f"home-{name}")) for name, tree in sources.items()]
-        rounds = [[each.cpu_ms(PER_ROUND) for each in running] for _ in range(ROUNDS)]
-    medians = {}
-    for name, times in zip(sources, zip(*rounds, strict=True), strict=True):
-        medians[name] = statistics.median(times)
-        print(f"  {name:12}{medians[name]:6.0f} ms ({min(times):.0f} to {max(times):.0f})")
-    if RELEASE in medians:
-        print_ratio(RELEASE, medians["Remit"] / medians[RELEASE])
+    sizes = (ARTICLE_BYTES, 10 * ARTICLE_BYTES)
+    with publisher(folder / "home") as running:
+        rounds = [[running.cpu_ms(PER_ROUND, size) for size in sizes] for _ in range(ROUNDS)]
+    medians = []
+    for size, times in zip(sizes, zip(*rounds, strict=True), strict=True):
+        medians.append(statistics.median(times))
+        print(f"  {size // 1000:3} KB {medians[-1]:6.0f} ms ({min(times):.0f} to {max(times):.0f})")
+    print_ratio(f"{ARTICLE_BYTES // 1000} KB", medians[1] / medians[0], at_most=12)
 
 
 class Publisher:
@@ -62,16 +56,16 @@ class Publisher:
         self.published = 0
         self._ids = itertools.count(1)
 
-    def cpu_ms(self, count):
+    def cpu_ms(self, count, size_bytes):
         """Publish `count` articles and return the server's CPU milliseconds for each."""
         before = _cpu_s(self.server.process.pid)
         for _ in range(count):
-            self._publish()
+            self._publish(size_bytes)
         return (_cpu_s(self.server.process.pid) - before) / count * 1000
 
-    def _publish(self):
+    def _publish(self, size_bytes):
         self.published += 1
-        command_id = self._call("propose_publish", **article(self.published))["command_id"]
+        command_id = self._call("propose_publish", **article(self.published, size_bytes))["command_id"]
         self._wait_for(command_id, "AWAITING_APPROVAL")
         shown = self.remit("approve", command_id, "--show")
         self.remit("approve", command_id, "--hash", shown["content_hash"], "--operator-key", self.home.operator_key)
@@ -90,9 +84,9 @@ class Publisher:
         return result["structuredContent"]
 
 
-def article(number):
+def article(number, size_bytes=ARTICLE_BYTES):
     """Return a proposal that shares no paragraph with any other, so that caches do not help across publications."""
-    sections = range(round(ARTICLE_BYTES / len(SECTION)))
+    sections = range(round(size_bytes / len(SECTION)))
     return {
         "article_id": f"beans-{number}",
         "version": 1,
@@ -104,17 +98,17 @@ def article(number):
 
 
 @contextlib.contextmanager
-def publisher(source, path):
-    """Start `remit serve` from the tree `source` in a new home, and warm it up."""
+def publisher(path):
+    """Start `remit serve` in a new home, and warm it up."""
     home = Home(path)
-    with _command_line(source, path) as remit:
+    with _command_line(path) as remit:
         remit("init", "--operator", "olivia")
         remit("token", "issue", "--agent", "writer", "--uses", "1000", "--out", home.token)
         command = [sys.executable, "-P", "-m", "server", "serve", "--home", path, "--token-file", home.token]
-        with served(home, command=command, PYTHONPATH=str(source)) as server:
+        with served(home, command=command, PYTHONPATH=str(ROOT)) as server:
             server.handshake()
             started = Publisher(home, server, remit)
-            started.cpu_ms(WARM_UP)
+            started.cpu_ms(WARM_UP, ARTICLE_BYTES)
             yield started
             effects = home.sandbox.effects()
             counts = {kind: len(effects[kind]) for kind in ("posts", "purges", "branches", "messages")}
@@ -122,9 +116,9 @@ def publisher(source, path):
 
 
 @contextlib.contextmanager
-def _command_line(source, home):
+def _command_line(home):
     command = [sys.executable, "-P", SCRIPTS / "cli_loop.py"]
-    variables = environment(PYTHONPATH=str(source))
+    variables = environment(PYTHONPATH=str(ROOT))
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=variables) as process:
 
         def remit(*arguments):

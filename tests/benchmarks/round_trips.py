@@ -1,19 +1,15 @@
-"""Counts the round trips to PostgreSQL of the Remit that this process imports, and prints them as JSON.
-
-`last_release` runs it for each version, in an empty folder, with the server's port as its argument.
-"""
+"""Counts the round trips to PostgreSQL of an approved write, and of idle processes."""
 
 import asyncio
-import json
 import os
-import sys
 import time
 from contextlib import ExitStack
-from pathlib import Path
+from unittest.mock import patch
 
-import execution
 from tests.benchmarks import approved, governed
+from tests.benchmarks.baselines import Unavailable
 from tests.testbeds.delay_proxy import delay_proxy
+from tests.testbeds.postgres_cluster import private_postgres, program
 
 WRITES = 20
 SETTLE_S = 2
@@ -36,20 +32,21 @@ async def count(remit, proxy):
         idle_trips, idle_s = await counted(asyncio.sleep(IDLE_S))
     idle_second = idle_trips / idle_s
     return {
-        "source": execution.__file__,
-        "write": trips / WRITES,
-        "write_without_polls": (trips - idle_second * writing_s) / WRITES,
-        "idle_second": idle_second,
+        "an approved write, with the approver's page and the polls meanwhile": trips / WRITES,
+        "the same, less what idle processes ask in that time": (trips - idle_second * writing_s) / WRITES,
+        "a second of three idle processes": idle_second,
     }
 
 
-def main(server_port):
-    with delay_proxy(server_port, approved.DELAY_S) as proxy, governed.notes_api() as api, ExitStack() as stack:
-        os.environ["REMIT_DATABASE_URL"] = proxy.url(os.environ["REMIT_DATABASE_URL"])
-        counts = asyncio.run(count(approved.Remit(Path.cwd(), api, stack), proxy))
+def report(folder):
+    if program("initdb") is None:
+        raise Unavailable("PostgreSQL is not installed; run `make services`")
+    with ExitStack() as stack:
+        server = stack.enter_context(private_postgres(fsync="on"))
+        proxy = stack.enter_context(delay_proxy(server.port, approved.DELAY_S))
+        api = stack.enter_context(governed.notes_api())
+        stack.enter_context(patch.dict(os.environ, REMIT_DATABASE_URL=proxy.url(server.create_database("remit_trips"))))
+        counts = asyncio.run(count(approved.Remit(folder, api, stack), proxy))
         assert list(api.writes.values()) == [1] * (approved.WARM_UP + WRITES), "a note is missing, or was written twice"
-    print(json.dumps(counts))
-
-
-if __name__ == "__main__":
-    main(int(sys.argv[1]))
+    for measure, trips in counts.items():
+        print(f"{measure}: {trips:.1f} round trips")

@@ -1,4 +1,4 @@
-"""Compares the throughput of five no-op steps on Remit, its last release and its peers.
+"""Compares the throughput of five no-op steps on Remit and its peers.
 
 Every run has a new process and a new database. The implementations take turns, and the median round is reported.
 """
@@ -9,13 +9,11 @@ import sys
 import tempfile
 
 from tests.benchmarks.baselines import (
-    RELEASE,
     SCRIPTS,
     Unavailable,
     output_of,
     peers_python,
     print_ratio,
-    release_source,
 )
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
@@ -31,7 +29,7 @@ SYNCHRONOUS = dict(enumerate(("OFF", "NORMAL", "FULL", "EXTRA")))
 
 def on_sqlite(folder):
     print(f"five no-op steps, {CONCURRENCY} at once, SQLite")
-    compare(folder, (RELEASE, "DBOS", "DBOS (WAL)", "CTRLRun"), lambda: "bench.db")
+    compare(folder, ("DBOS", "DBOS (WAL)", "CTRLRun"), lambda: "bench.db")
 
 
 def on_postgresql(folder):
@@ -64,7 +62,7 @@ def run_once(name, folder, database):
     if name in PEERS:
         source, command = "", (peers_python(), SCRIPTS / "peer_steps.py", PEERS[name], database)
     else:
-        source = release_source(folder) if name == RELEASE else ROOT
+        source = ROOT
         command = (sys.executable, SCRIPTS / "remit_steps.py", database)
     with tempfile.TemporaryDirectory(dir=folder) as empty:
         output = output_of(*command, str(sagas), str(CONCURRENCY), cwd=empty, env=environment(PYTHONPATH=str(source)))

@@ -1,7 +1,4 @@
-"""Runs one `remit` command per line of stdin, so that an approval does not cost an interpreter start.
-
-This is a script: PYTHONPATH selects the version of Remit.
-"""
+"""Runs one `remit` command per line of stdin, so that an approval does not cost an interpreter start."""
 
 import contextlib
 import json

@@ -1,7 +1,4 @@
-"""Runs five no-op steps on Remit and prints the result as JSON. Arguments: DATABASE COUNT CONCURRENCY.
-
-PYTHONPATH selects the version of Remit, including its `tests.benchmarks.engine`.
-"""
+"""Runs five no-op steps on Remit and prints the result as JSON. Arguments: DATABASE COUNT CONCURRENCY."""
 
 import asyncio
 import gc
@@ -32,5 +29,5 @@ async def main(database, count, concurrency):
     print(json.dumps({"per_second": measured.per_second, "cpu_ms": measured.cpu_ms, "durability": settings}))
 
 
-gc.set_threshold(*getattr(cli, "GC_THRESHOLDS", gc.get_threshold()))  # as in this version's own processes
+gc.set_threshold(*cli.GC_THRESHOLDS)  # as in Remit's own processes
 asyncio.run(main(sys.argv[1], int(sys.argv[2]), int(sys.argv[3])))
