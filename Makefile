@@ -39,7 +39,7 @@ FULL = TEST_FULL=1 $(BIN)/python -m pytest -n $(JOBS) -o faulthandler_timeout=14
 CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-newest test-distance test-postgresql test-upgrades test-jobs test-windows test-refusals check docs bench soak chaos services lock audit sbom wheel clean
+.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-newest test-distance test-postgresql test-upgrades test-jobs test-windows test-refusals test-wheel check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 17
@@ -94,6 +94,15 @@ test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python unde
 
 test-refusals: $(VENV)/.dev ## list the refusals in the authorization code that no test reaches, or that can be removed unnoticed
 	$(BIN)/python -m tests.soak.refusals $(REFUSALS)
+
+# The wheel's packages replace those of a clone, so the processes that the tests start also run them.
+test-wheel: $(VENV)/.dev ## run the compatibility tests on the wheel of the last commit (needs `make services`)
+	rm -rf build/wheel
+	git clone --quiet . build/wheel
+	$(BIN)/python -m build --wheel --no-isolation build/wheel
+	rm -r build/wheel/{remit,server,capabilities,execution,adapters,_remit}
+	$(BIN)/python -m zipfile --extract build/wheel/dist/*.whl build/wheel
+	$(MAKE) -C build/wheel test-all VENV=.venv TESTS="tests/compat $(TESTS)"
 
 check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/ruff format --check .

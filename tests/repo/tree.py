@@ -29,10 +29,12 @@ def modules(*tops: str) -> tuple[str, ...]:
 
 
 def documents() -> list[str]:
-    """The README, the changelog and the pages of the manual."""
+    """The Markdown files at the top, and the pages of the manual."""
     return [
         "README.md",
         "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
         *(path for path in files() if path.startswith("docs/") and path.endswith(".md")),
     ]
 
