@@ -34,12 +34,12 @@ server:
   - input-required-result-result-type # the server never asks back
   - input-required-result-tampered-state # wants a state to tamper with; a forged one is refused (tests/security)
   - input-required-result-capability-check # the server never asks back
-  - tasks-lifecycle # the tasks extension is not offered: a command outlives every request anyway
-  - tasks-capability-negotiation # the tasks extension is not offered
-  - tasks-wire-fields # the tasks extension is not offered
-  - tasks-request-state-removal # the tasks extension is not offered
-  - tasks-mrtr-input # the tasks extension is not offered
-  - tasks-request-headers # the tasks extension is not offered
-  - tasks-dispatch-and-envelope # the tasks extension is not offered
-  - tasks-required-task-error # the tasks extension is not offered
-  - tasks-mrtr-composition # the tasks extension is not offered
+  - tasks-lifecycle # wants fixture tools that run as tasks; Remit starts a task only for until="done"
+  - tasks-capability-negotiation # wants those fixture tools
+  - tasks-wire-fields # wants those fixture tools
+  - tasks-request-state-removal # wants those fixture tools
+  - tasks-mrtr-input # wants those fixture tools
+  - tasks-request-headers # wants those fixture tools
+  - tasks-dispatch-and-envelope # wants those fixture tools
+  - tasks-required-task-error # wants those fixture tools
+  - tasks-mrtr-composition # wants those fixture tools

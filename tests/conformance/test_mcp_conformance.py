@@ -41,7 +41,7 @@ VACUOUS: Final = {
     "input-required-result-unsupported-methods": "the server never asks back",
     "input-required-result-ignore-extra-params": "an unknown tool ignores everything",
     "input-required-result-validate-input": "the server never asks back",
-    "tasks-status-notifications": "skipped by the suite without tasks",
+    "tasks-status-notifications": "skipped by the suite",
     "server-sse-multiple-streams": "nothing to check in the old era: every answer is one JSON document",
     "server-session-lifecycle": "there are no sessions",
     "server-sse-polling": "nothing is streamed",
