@@ -34,6 +34,8 @@ def read(state, tool, arguments):
         return "\n".join(state["paragraphs"])
     if tool == "read_note":
         note = state["notes"].get(arguments["path"])
+        if note and "served" in state:
+            note = note | {"ray": f"r-{uuid.uuid4()}"}
         return json.dumps(note) if note else "Error: note not found"
     task = state["lists"][state["tag"]].get(arguments["id"])
     if task is None:

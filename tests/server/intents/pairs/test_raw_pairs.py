@@ -66,6 +66,7 @@ async def test_a_creation_runs_only_while_the_read_finds_nothing(desk, raw_offic
 
 @pytest.mark.slow
 async def test_a_plan_creates_an_object_and_then_changes_it(desk, raw_office):
+    raw_office.set(served=1)
     writes = [write("new.md", "First"), write("new.md", "Second"), write("jam.md", "Plums"), write("jam.md", "Figs")]
     calls = [{"tool": f"propose_{tool}", "arguments": arguments} for tool, arguments in writes]
     async with serving(desk) as agent:
