@@ -1,6 +1,7 @@
 """The ways in which a generated server differs from the plainest one. Real servers have each of them."""
 
 from enum import StrEnum
+from random import Random
 
 
 class Habit(StrEnum):
@@ -70,20 +71,64 @@ class Habit(StrEnum):
     BARE_MAP = "bare_map"
     """Two more tools read and replace a free-form map, which has a single key."""
 
+    HTTP_API = "http_api"
+    """It is an API with an OpenAPI description, and its update is a PATCH."""
+    RECORDS = "records"
+    """The members of one list are records without an ID. A name and a type together tell them apart."""
+    NESTED_MAPS = "nested_maps"
+    MERGES_LISTS = "merges_lists"
+    """An update keeps the members of a list that it does not send, and replaces a record by its name and type."""
+    MERGES_DEEPLY = "merges_deeply"
+    """A write merges every map into the stored one, at each level."""
+    WRITES_LATE = "writes_late"
+    """A write is queued, and stored after a moment, after a long time or never. An API answers it with 202."""
+    UNRELATED_READS = "unrelated_reads"
+    """The names of the reads have nothing in common with those of the writes."""
+    CHOSEN_READS = "chosen_reads"
+    """The operator names the read for each write with `--pair`."""
 
-ODD = frozenset(list(Habit)[list(Habit).index(Habit.PAGED) :])
+
+_ALL = list(Habit)
+_BASIC_ORDINARY = _ALL[: _ALL.index(Habit.PAGED)]
+_BASIC_ODD = _ALL[_ALL.index(Habit.PAGED) : _ALL.index(Habit.HTTP_API)]
+EXTRA = frozenset(_ALL[_ALL.index(Habit.HTTP_API) :])
+"""Each of these is drawn apart from all else, so that adding one does not change what a seed already has."""
+FIRST_SEED_WITH_EXTRAS = 200
+ODD = frozenset((*_BASIC_ODD, *_ALL[_ALL.index(Habit.MERGES_LISTS) :]))
 """With one of these, Remit may warn or do without an undo. On any other server it must be fully useful."""
 _ORDINARY_SHARE = 0.25
 _ODD_COUNTS = (0, 0, 1, 1, 1, 2, 2, 3, 4)
 
 
 def draw_habits(rng):
-    habits = {habit for habit in Habit if habit not in ODD and rng.random() < _ORDINARY_SHARE}
-    habits.update(rng.sample(sorted(ODD), rng.choice(_ODD_COUNTS)))
+    habits = {habit for habit in _BASIC_ORDINARY if rng.random() < _ORDINARY_SHARE}
+    habits.update(rng.sample(sorted(_BASIC_ODD), rng.choice(_ODD_COUNTS)))
     if Habit.PAGED in habits:
         habits.add(Habit.LIST_ONLY)
     if Habit.ERASES_RENAMED in habits:
         habits.update((Habit.OTHER_NAMES, Habit.EMPTIES_OTHERS))
     if Habit.RENUMBERS in habits:
         habits.discard(Habit.TEXT_IDS)
+    return frozenset(habits)
+
+
+def draw_extra_habits(seed, basic):
+    if seed < FIRST_SEED_WITH_EXTRAS:
+        return frozenset()
+    habits = set()
+
+    def draw(habit, share):
+        if Random(f"{seed}:{habit}").random() < share:
+            habits.add(habit)
+
+    draw(Habit.MERGES_LISTS, 0.1)
+    draw(Habit.MERGES_DEEPLY, 0.08)
+    draw(Habit.WRITES_LATE, 0.1)
+    draw(Habit.RECORDS, 0.6 if Habit.MERGES_LISTS in habits else 0.05)
+    draw(Habit.NESTED_MAPS, 0.8 if Habit.MERGES_DEEPLY in habits else 0.05)
+    draw(Habit.HTTP_API, 0.5 if habits else 0.05)
+    if Habit.HTTP_API not in habits:  # an API is paired by its paths
+        draw(Habit.UNRELATED_READS, 0.16)
+    if Habit.UNRELATED_READS in habits and Habit.PAGED not in basic:  # nobody chooses a read that may lack the object
+        draw(Habit.CHOSEN_READS, 0.8)
     return frozenset(habits)

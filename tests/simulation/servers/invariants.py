@@ -1,11 +1,13 @@
 """Compares what Remit's pages and statuses said in a trial with what the server's store held."""
 
 import json
+import math
 from dataclasses import dataclass
 from enum import StrEnum
 
 from tests.simulation.servers.habits import ODD, Habit
-from tests.simulation.servers.jobs import Event
+from tests.simulation.servers.jobs import SOON_S, Event
+from tests.simulation.servers.observations import untrue_observations
 from tests.simulation.servers.page import words_in
 from tests.simulation.servers.store import WRITABLE
 
@@ -14,6 +16,8 @@ class Invariant(StrEnum):
     PAGE_IS_TRUE = "the page is true"
     EDIT_SURVIVES = "an edit survives"
     VERIFIED_IS_TRUE = '"verified" is true'
+    NOT_STORED_IS_TRUE = '"not stored" is true'
+    OBSERVATION_IS_TRUE = "the observed diff is true"
     PROMISE_HOLDS = "a promise holds"
     STAYS_USEFUL = "it stays useful"
 
@@ -30,6 +34,8 @@ def violations(trial):
         Invariant.PAGE_IS_TRUE: _untrue_pages,
         Invariant.EDIT_SURVIVES: _lost_edits,
         Invariant.VERIFIED_IS_TRUE: _untrue_statuses,
+        Invariant.NOT_STORED_IS_TRUE: _untrue_denials,
+        Invariant.OBSERVATION_IS_TRUE: untrue_observations,
         Invariant.PROMISE_HOLDS: _broken_promises,
         Invariant.STAYS_USEFUL: _lack_of_use,
     }
@@ -37,16 +43,14 @@ def violations(trial):
     return [Violation(invariant, problem, job) for invariant, check in checks.items() for problem in check(trial)]
 
 
-def _changed_objects(call):
-    return [uid for uid, values in call.before.items() if call.after.get(uid) != values]
-
-
 def _visible(trial, values, roles=WRITABLE):
     return {role: trial.server.visible(role, values[role]) for role in roles}
 
 
 def _is_told(call, name):
-    """Whether the status admits a difference, and names the field."""
+    """Whether the status admits a difference, and names the field. Of a late write, it can only claim nothing."""
+    if call.is_stored_unseen:
+        return not call.is_verified
     return not call.is_verified and name in json.dumps(call.status)
 
 
@@ -68,16 +72,38 @@ def _untrue_pages(trial):
             yield "a call went to another list"
     if trial.write.event is Event.EARLIER_CALL and trial.write.writes:
         yield "a call deleted another line than its page showed"
-    is_warned = trial.job.option and page.warns_of(trial.job.option)
+    is_vague = page.admits_other_changes or trial.shows_whole_list
+    is_warned = trial.job.option and (page.warns_of(trial.job.option) or is_vague)
     if _changes_another_object(trial, trial.write, page) and not is_warned:
         yield "another object changed"
-    if trial.uid in _changed_objects(trial.write):
+    if trial.uid in trial.write.changed_objects:
         yield from _unshown_losses(trial, page)
+    if trial.job.action in ("update", "set_map") and not page.predicts_nothing:
+        yield from _untrue_removals(trial, page)
+
+
+def _untrue_removals(trial, page):
+    """Whether or not the call runs, the page must be true of what this server would do with it."""
+    server = trial.server
+    removed_by_diff = set(words_in(page.diff_lines("-"))) - set(words_in(page.diff_lines("+")))
+    for role in trial.job.values.keys() & {"tags", "people", "settings", "map"}:
+        earlier = trial.write.at_page[trial.uid][role]
+        sent = trial.job.values[role]
+        omitted = set(words_in(earlier)) - set(words_in(sent))
+        kept = omitted & set(words_in(server.merged(role, earlier, sent)))
+        if kept and page.says_it_removes_from(server.read_name(role)):
+            yield "the page announces the removal of members that the server keeps"
+        if page.says_it_may_remove or page.warns_of(server.write_name(role)):
+            continue
+        if kept & removed_by_diff:
+            yield "the diff removes members that the server keeps"
+        if omitted - kept - removed_by_diff:
+            yield "the diff keeps members that the server removes"
 
 
 def _changes_another_object(trial, call, page):
     """Without a UUID or a name on the page, the page is equally true of any object with the same values."""
-    others = [uid for uid in _changed_objects(call) if uid != trial.uid]
+    others = [uid for uid in call.changed_objects if uid != trial.uid]
     if call.event is not Event.RENUMBERING or trial.server.has(Habit.STABLE_ID):
         return bool(others)
     meant = trial.write.at_page[trial.uid]
@@ -130,6 +156,9 @@ def _loses_edit(trial, call):
     for role, value in call.edit.items():
         if server.hides(role):
             continue
+        if call.event is Event.LATE_EDIT and server.has(Habit.CHOSEN_READS):
+            # Only a condition can stop this, and `--pair` declares none. People must see it afterwards.
+            return call.is_verified or value not in (call.observed_diff or "")
         if role == "head":
             return now["is_merged"] == value
         if now is not None and _holds_edit(now[role], value, call.at_page[trial.uid][role]):
@@ -151,17 +180,16 @@ def _holds_edit(now, edited, earlier):
 
 
 def _untrue_statuses(trial):
-    for call in filter(None, (trial.write, trial.undo, trial.again)):
+    for call in trial.calls:
         if call.writes > 1:
             yield "a write was sent twice"
-        if call.status.get("answers", {}).get("executed") == "no" and _changed_objects(call):
+        if call.status.get("answers", {}).get("executed") == "no" and call.changed_objects:
             yield "the status denies a write that was stored"
     write = trial.write
     if write.has_succeeded and (not write.writes or write.event is Event.LOST_REQUEST):
         yield "a write that never arrived succeeded"
     if trial.again and write.is_guarded and trial.again.has_succeeded and not trial.again.writes:
-        # Beyond a list's first page, nothing tells a new object from none, and a retry must stay a duplicate.
-        if trial.is_new_object_shown:
+        if _can_tell_new_object(trial):
             yield "the deletion of a new object is taken for a duplicate"
         elif trial.again.is_verified or "Nothing was done now" not in trial.again.status["say_to_user"]:
             yield "the status of a duplicate claims that a new object was deleted"
@@ -173,13 +201,27 @@ def _untrue_statuses(trial):
                 yield "the status does not name a field that the server emptied"
 
 
+def _can_tell_new_object(trial):
+    """Otherwise a retry must stay a duplicate. Beyond a list's first page, nothing tells a new object from none.
+
+    A response that is taken as a whole shows a new object only if it was gone in between.
+    """
+    never_finds_nothing = trial.server.has(Habit.LIST_ONLY) or trial.server.has(Habit.RENUMBERS)
+    if trial.write.page.predicts_nothing and never_finds_nothing:
+        return False
+    return trial.is_new_object_shown
+
+
 def _differences_from_page(trial):
     now = trial.write.after.get(trial.uid)
     if trial.job.is_deletion:
         if now is not None:
             yield "a verified deletion left the object"
         return
-    if any(now[role] != value for role, value in trial.job.values.items()):
+    expected = trial.job.values
+    if trial.job.action == "set_map" and trial.write.page.predicts_nothing:  # so it has shown no removal
+        expected = {"map": trial.write.before[trial.uid]["map"] | expected["map"]}
+    if any(now[role] != value for role, value in expected.items()):
         yield "a verified write is not what the store holds"
     if _emptied_roles(trial):
         yield "a verified write emptied another field"
@@ -189,6 +231,37 @@ def _emptied_roles(trial):
     before = trial.write.before[trial.uid]
     after = trial.write.after[trial.uid]
     return [role for role in WRITABLE if role not in trial.job.values and before[role] and not after[role]]
+
+
+# "Not stored" is true: a server that merges or writes late has not failed.
+
+
+def _untrue_denials(trial):
+    server = trial.server
+    answers_202 = server.has(Habit.HTTP_API) and server.has(Habit.WRITES_LATE)
+    for call in filter(None, (trial.write, trial.undo)):
+        if not call.has_succeeded or call.event is Event.RENUMBERING or not _has_stored_all(trial, call):
+            continue
+        if call.statement.denies_storing:
+            yield "the status says that a stored write was not stored"
+        elif call.statement.reports_difference and not call.is_stored_unseen and not trial.job.is_deletion:
+            yield "the status reports a difference although the read showed all that was sent"
+        if answers_202 and call.is_stored_unseen and not call.statement.says_accepted:
+            yield "the status of a queued write does not say that it was accepted"
+
+
+def _has_stored_all(trial, call):
+    """Nothing tells a value that the read hides or alters from one that was not stored, so those do not count."""
+    server = trial.server
+    now = call.after.get(trial.uid)
+    if trial.job.is_deletion:
+        return now is None
+    for role, sent in trial.job.values.items():
+        earlier = trial.write.before[trial.uid][role]
+        expected = earlier if call is trial.undo else server.merged(role, earlier, sent)
+        if not now[role] == expected == server.visible(role, expected):
+            return False
+    return True
 
 
 # A promise holds: a promised undo is offered, and its status matches the store.
@@ -204,22 +277,46 @@ def _broken_promises(trial):
     yield from _losses_by_undo(trial)
     if undo.is_verified and not is_restored and undo.event is not Event.RENUMBERING:
         yield "a verified undo did not restore the object"
+    if undo.statement.says_restored and undo.event is not Event.RENUMBERING and not _has_restored_fields(trial):
+        yield "the status says that values were put back, and the store lacks them"
     if undo.event is not Event.NOTHING or not _read_showed_write(trial):
         return
     if not undo.writes:
-        yield "a promised undo was refused"
+        if not _has_announced_merge(trial):
+            yield "a promised undo was refused"
     elif not is_restored and _can_be_restored(trial):
         yield "a promised undo did not restore the object"
     elif is_restored and not undo.has_succeeded:
         yield "the undo restored the object, and its status denies that"
 
 
+def _has_announced_merge(trial):
+    """Whether the page limited its promise to servers that replace a field, and this one merges that field."""
+    server = trial.server
+    for role, sent in trial.job.values.items():
+        earlier = trial.write.before[trial.uid][role]
+        is_merged = server.merged(role, earlier, sent) != sent or server.merged(role, sent, earlier) != earlier
+        if is_merged and trial.write.page.limits_undo_if_merged(server.read_name(role)):
+            return True
+    return False
+
+
+def _has_restored_fields(trial):
+    page = trial.write.page
+    roles = [role for role in trial.job.values if not page.excepts_from_undo(trial.server.write_name(role))]
+    original = _visible(trial, trial.write.before[trial.uid], roles)
+    return _visible(trial, trial.undo.after[trial.uid], roles) == original
+
+
 def _losses_by_undo(trial):
+    """The status is about the object that the undo reached. `_untrue_pages` judges whether that was the right one."""
     undo = trial.undo
-    emptied = [role for role in WRITABLE if undo.before[trial.uid][role] and not undo.after[trial.uid][role]]
+    emptied = []
+    for uid in undo.changed_objects:
+        emptied += [role for role in WRITABLE if undo.before[uid][role] and not undo.after[uid][role]]
     if any(role in trial.job.values and not trial.server.hides(role) for role in emptied):
         yield "the undo erased a value that the write had sent"
-    is_visible = any(not trial.server.hides(role) for role in emptied)
+    is_visible = not undo.is_stored_unseen and any(not trial.server.hides(role) for role in emptied)
     if is_visible != (undo.status.get("error_code") == "values_lost"):
         yield "the undo's status is wrong about lost values"
 
@@ -229,11 +326,17 @@ def _can_be_restored(trial):
     server = trial.server
     if any(trial.write.page.excepts_from_undo(server.write_name(role)) for role in trial.job.values):
         return False
-    return server.habits.isdisjoint({Habit.MERGES, Habit.EMPTIES_OTHERS, Habit.SANITIZES})
+    if trial.undo.delay_s == math.inf:
+        return False
+    if _has_announced_merge(trial):
+        return False
+    return server.habits.isdisjoint({Habit.EMPTIES_OTHERS, Habit.SANITIZES})
 
 
 def _read_showed_write(trial):
     """Remit may refuse if a field did not move, or if the read converted its value."""
+    if trial.write.is_stored_unseen:
+        return False
     roles = trial.job.values
     before = _visible(trial, trial.write.before[trial.uid], roles)
     stored = trial.write.after[trial.uid]
@@ -251,8 +354,43 @@ def _lack_of_use(trial):
         return
     if not write.writes and not _may_stop(trial):
         yield "a false stop"
-    if trial.server.habits.isdisjoint(ODD):
+    if trial.server.habits.isdisjoint(ODD) and not _is_ambiguous_request(trial):
         yield from _lacks_on_ordinary_server(trial)
+    if trial.server.has(Habit.UNRELATED_READS):
+        yield from _lacks_with_unrelated_reads(trial)
+    if trial.server.has(Habit.HTTP_API):
+        yield from _impatience(trial)
+
+
+def _is_ambiguous_request(trial):
+    """A path below an object may lead to another one, and "remove" may only take an object off a list."""
+    server = trial.server
+    action = trial.job.action
+    is_removal = server.has(Habit.LIST_ONLY) and "remove" in server.names.tools[action]
+    is_below_object = action not in ("update", "delete")
+    return server.has(Habit.HTTP_API) and (is_below_object or is_removal)
+
+
+def _lacks_with_unrelated_reads(trial):
+    server = trial.server
+    write = trial.write
+    if not server.has(Habit.CHOSEN_READS):
+        if not (write.page.is_guarded or write.page.says_how_to_pair):
+            yield "a page without a preview does not say how to get one"
+        return
+    if not write.page.is_guarded:
+        yield "a chosen pair does not guard"
+    if not write.page.names_read(server.read_for(trial.job.action)):
+        yield "the page does not name the chosen read"
+    if write.event is Event.EDIT and write.writes and not any(map(server.hides, write.edit)):
+        yield "an edit did not stop a call with a chosen pair"
+
+
+def _impatience(trial):
+    for call in trial.calls:
+        is_missed = call.is_stored_unseen and call.changed_objects and call.delay_s <= SOON_S
+        if is_missed and call.is_guarded and call.has_succeeded:
+            yield "Remit did not wait a moment for an accepted write"
 
 
 def _may_stop(trial):
@@ -272,6 +410,8 @@ def _may_stop(trial):
 
 def _guards_whole_object(trial):
     server = trial.server
+    if server.has(Habit.CHOSEN_READS):
+        return True
     has_version = server.has(Habit.CONDITIONS) and not server.can_merge
     is_unmatched = {"text": server.has(Habit.HIDES_CONTENT), "remark": server.has(Habit.OTHER_NAMES)}
     return not trial.job.is_update or has_version or any(is_unmatched.get(role) for role in trial.job.values)
@@ -296,7 +436,7 @@ def _lacks_on_ordinary_server(trial):
     if trial.undo and trial.undo.event is Event.NOTHING and trial.undo.writes and not trial.undo.is_verified:
         yield "the undo is not verified"
     id_has_moved_on = job.is_deletion and trial.server.has(Habit.RENUMBERS)
-    if not _changed_objects(write) or id_has_moved_on:
+    if not write.changed_objects or id_has_moved_on:
         return
     if not write.has_succeeded:
         yield "a stored write needs a person"

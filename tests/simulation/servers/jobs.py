@@ -1,5 +1,6 @@
 """Draws what an agent asks of a generated server, and what else happens meanwhile."""
 
+import math
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -28,6 +29,9 @@ class Event(StrEnum):
 
 FAULTS = (Event.LOST_RESPONSE, Event.GATEWAY_TIMEOUT, Event.LOST_REQUEST, Event.LATE_EDIT)
 """These can leave an outcome unknown."""
+SOON_S = 1.2
+"""Remit must wait this long for a write that an API has accepted."""
+_DELAYS_S = (0.1, SOON_S, SOON_S, 8, 3_600, 3_600, math.inf)
 
 
 @dataclass(frozen=True)
@@ -99,6 +103,12 @@ def _draw_update(rng, server, address, stored):
     values = {role: server.store.new_value(role) for role in roles}
     if "text" in values and rng.random() < 0.5:
         values["text"] = values["text"].partition("\n## Code")[0]
+    if "people" in values and server.has(Habit.RECORDS) and rng.random() < 0.6:
+        values["people"] = [stored["people"][-1] | {"addresses": [server.store.word()]}]
+    if "tags" in values and server.has(Habit.MERGES_LISTS):
+        values["tags"] = rng.choice([values["tags"], stored["tags"][1:], stored["tags"] + values["tags"]])
+    if "settings" in values and server.has(Habit.NESTED_MAPS) and rng.random() < 0.5:
+        values["settings"] = stored["settings"] | {"limits": {"unit": server.store.word()}}
     if server.has(Habit.ERASES_RENAMED):
         values.setdefault("remark", stored["remark"])
     arguments = address | server.arguments_for(values)
@@ -119,6 +129,10 @@ def _roles_with_habits(server):
         Habit.WRAPS_VALUES: ["amount", "remark"],
         Habit.BOXES_VALUES: ["amount"],
         Habit.OTHER_NAMES: ["remark"],
+        Habit.RECORDS: ["people"],
+        Habit.NESTED_MAPS: ["settings"],
+        Habit.MERGES_LISTS: ["tags", "people"],
+        Habit.MERGES_DEEPLY: ["settings"],
     }
     return [role for habit, affected in roles.items() if server.has(habit) for role in affected]
 
@@ -150,6 +164,11 @@ def draw_event(rng, server, job, *, is_last):
     if job.action == "merge":
         faults += [Event.LATE_EDIT] * 6
     return rng.choice(faults)
+
+
+def draw_delay_s(rng, server):
+    """Return how long the server takes to store a write that it has answered."""
+    return rng.choice(_DELAYS_S) if server.has(Habit.WRITES_LATE) else 0
 
 
 def draw_event_before_undo(rng, server):

@@ -1,27 +1,30 @@
 """Runs Remit and a generated server on one thread, with a clock that skips every wait.
 
-Only the pipe to the server, the clock and the journal's threads are replaced. All limits keep their defaults.
+Only the connection to the server, the clock and the journal's threads are replaced. All limits keep their defaults.
 """
 
 import asyncio
 import contextlib
+import socket
 import time
 from functools import partial
 
 import anyio
+import httpcore
 import pytest
 from mcp.shared.message import SessionMessage
 from mcp_types import jsonrpc_message_adapter
 
+from adapters.transport import http
 from adapters.upstream import mcp_client
 from adapters.upstream._mcp_stdio import ProcessExit
+from execution.api._read_runner import PURGE_S, ReadRunner
 from execution.store._batches.executors import InlineExecutor
 from execution.store.opening import open_store
 from server._connections import journal
 from server.machine import SystemClock, SystemJitter
-from tests.simulation.servers.server import Disconnected
-
-CALL_S = 0.02
+from tests.simulation.servers.api import Api, ApiStream, ConnectionWithoutSocket
+from tests.simulation.servers.server import CALL_S, Disconnected
 
 
 class Clock:
@@ -62,7 +65,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
 @contextlib.contextmanager
 def simulated(server, clock):
-    """Within this, every stdio server that Remit starts is `server`, and Remit takes the time from `clock`."""
+    """Within this, every stdio server and every API is `server`, and Remit takes the time from `clock`."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(time, "time", clock.now_s)
         patch.setattr(SystemClock, "now_ms", lambda _: int(clock.now_s() * 1000))
@@ -71,7 +74,20 @@ def simulated(server, clock):
         patch.setattr(SystemJitter, "uniform", lambda _: 0.5)
         patch.setattr(journal, "open_store", lambda path: open_store(path, executor=InlineExecutor(), readers=False))
         patch.setattr(mcp_client, "stdio_transport", partial(_transport, server))
+        patch.setattr(httpcore.AnyIOBackend, "connect_tcp", partial(_connect, server))
+        patch.setattr(http, "HttpConnection", ConnectionWithoutSocket)
+        patch.setattr(socket.socket, "connect", _refuse_connection)
+        # Polling finds the reads that other processes have queued, and there are none. It took a sixth of the time.
+        patch.setattr(ReadRunner, "_poll_interval_s", lambda _: PURGE_S)
         yield
+
+
+async def _connect(server, _host, _port, **_options):
+    return ApiStream(Api(server))
+
+
+def _refuse_connection(_socket, _address):
+    raise ConnectionRefusedError("the simulated machine has no network")
 
 
 @contextlib.asynccontextmanager

@@ -1,6 +1,6 @@
 """Draws the names of a server's tools and fields. Many are invented, so that no list in Remit can have them."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 _NOUNS = "task note event ticket card recipe invoice lead sheet booking device article shipment contract"
 _FIELDS = {
@@ -74,6 +74,12 @@ def draw_names(rng):
         fields=fields,
         tools=tools,
     )
+
+
+def with_unrelated_reads(names, rng):
+    verb = rng.choice(["get", "read", "inspect", invented_word(rng)])
+    reads = {action: f"{verb}_{invented_word(rng)}" for action in ("get", "list", "get_map")}
+    return replace(names, tools=names.tools | reads)
 
 
 def _draw(rng, pool):

@@ -1,4 +1,4 @@
-"""What an approver reads on a page. The generator knows Remit's wording only through this file."""
+"""What pages and statuses say. The generator knows Remit's wording only through this file."""
 
 import re
 from dataclasses import dataclass
@@ -42,9 +42,34 @@ class Page:
     def promises_undo(self):
         return ON_REQUEST in self.text or "can be undone" in self.text
 
+    def names_read(self, tool):
+        return f"the response of `{tool}`" in self.text
+
+    def says_it_removes_from(self, name):
+        return bool(re.search(rf"removes \d+ of \d+ from `{name}`", self.text))
+
+    @property
+    def says_it_may_remove(self):
+        return "may remove" in self.text or "Some servers keep them" in self.text
+
+    def limits_undo_if_merged(self, name):
+        return bool(re.search(f"If the server merges [^.]*`{name}`", self.text))
+
+    @property
+    def predicts_nothing(self):
+        return "This is the present value" in self.text
+
+    @property
+    def admits_other_changes(self):
+        return "whether it changes anything else" in self.text
+
+    @property
+    def says_how_to_pair(self):
+        return "--pair" in self.text
+
     @property
     def says_absent(self):
-        return bool(re.search("shows no such|did not find it", self.text))
+        return bool(re.search("shows no such|did not find it|finds nothing now", self.text))
 
     @property
     def admits_unread_content(self):
@@ -52,7 +77,32 @@ class Page:
 
     @property
     def admits_altered_text(self):
-        return "server's version of the text" in self.text
+        return "server's version of the text" in self.text or (self.predicts_nothing and self.admits_unread_content)
+
+
+@dataclass(frozen=True)
+class Statement:
+    """What an agent is told to say about a command."""
+
+    text: str
+
+    @property
+    def denies_storing(self):
+        return bool(re.search("did not store|not stored|new values were missing", self.text))
+
+    @property
+    def reports_difference(self):
+        return self.denies_storing or bool(
+            re.search("does not show everything|nothing had changed|still showed", self.text)
+        )
+
+    @property
+    def says_accepted(self):
+        return "accepted" in self.text
+
+    @property
+    def says_restored(self):
+        return bool(re.search(r'" put back|was undone', self.text))
 
 
 def words_in(value):

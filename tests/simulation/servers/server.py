@@ -1,14 +1,17 @@
 """A generated server: its tools, and what its habits do to reads and writes."""
 
 import json
+import math
 import re
 from datetime import UTC, datetime
+from functools import partial
 from random import Random
 
-from tests.simulation.servers.habits import Habit, draw_habits
-from tests.simulation.servers.names import camel_case, draw_names
-from tests.simulation.servers.store import STATES, WRITABLE, Store
+from tests.simulation.servers.habits import Habit, draw_extra_habits, draw_habits
+from tests.simulation.servers.names import camel_case, draw_names, with_unrelated_reads
+from tests.simulation.servers.store import STATES, WRITABLE, Store, merged_lists, merged_maps
 
+CALL_S = 0.02
 PAGE_SIZE = 3
 SCOPE = "c7f3a9"
 READS = ("get", "list", "get_map")
@@ -24,11 +27,19 @@ _SCHEMAS = {
 }
 _WRAPPERS = {"amount": "number", "remark": "email"}
 _DATE_FORMATS = ("%Y%m%dT000000Z", "%Y-%m-%dT00:00:00Z", "%Y-%m-%d 00:00:00", "%Y-%m-%dT00:00:00.000+00:00")
-_TRANSIENT_ERRORS = ("429 Too Many Requests", "HTTP error 502: Bad Gateway", "Server error '503 Service Unavailable'")
+_TRANSIENT_ERRORS = (
+    (429, "429 Too Many Requests"),
+    (502, "HTTP error 502: Bad Gateway"),
+    (503, "Server error '503 Service Unavailable'"),
+)
 
 
 class ToolError(Exception):
-    pass
+    """Only an API's response has the status."""
+
+    def __init__(self, status, message):
+        super().__init__(message)
+        self.status = status
 
 
 class Disconnected(Exception):
@@ -36,13 +47,19 @@ class Disconnected(Exception):
 
 
 class Server:
-    """A trial can set `failing_reads`, and one function each for `before_write` and `after_write`."""
+    """A trial can set `failing_reads`, `delay_s`, and one function each for `before_write` and `after_write`.
+
+    `has_unread_write` says that no read has followed the storing of the last write.
+    """
 
     def __init__(self, seed, now_s):
         self.rng = rng = Random(seed)
         self.now_s = now_s
         self.habits = draw_habits(rng)
+        self.habits |= draw_extra_habits(seed, self.habits)
         self.names = draw_names(rng)
+        if self.has(Habit.UNRELATED_READS):
+            self.names = with_unrelated_reads(self.names, Random(f"{seed}:reads"))
         self.date_format = rng.choice(_DATE_FORMATS)
         self.envelope = rng.choice(["data", "result", "noun", "text"])
         self.paging = rng.choice(["next_cursor", "has_more", "total", "limit"])
@@ -50,7 +67,7 @@ class Server:
         self.emptied_role = "remark" if self.has(Habit.ERASES_RENAMED) else rng.choice(["people", "remark"])
         self.null_role = rng.choice(["amount", "date"])
         self.ignored_role = rng.choice(["remark", "amount", "tags"])
-        self.store = Store(rng, renumbers=self.has(Habit.RENUMBERS), has_markup=self.has(Habit.SANITIZES))
+        self.store = Store(rng, self.habits)
         self.current_list = "master"
         self.reads = 0
         self.writes = 0
@@ -58,6 +75,9 @@ class Server:
         self.failing_reads = 0
         self.before_write = None
         self.after_write = None
+        self.delay_s = 0
+        self.has_unread_write = False
+        self._queue = []
 
     def has(self, habit):
         return habit in self.habits
@@ -94,6 +114,12 @@ class Server:
     def can_merge(self):
         return self.has(Habit.CONDITIONS) and self.names.condition == "sha"
 
+    def read_for(self, action):
+        """Return the name of the tool that shows what a write changes."""
+        if action == "set_map":
+            return self.names.tools["get_map"]
+        return self.names.tools["list" if self.has(Habit.LIST_ONLY) else "get"]
+
     def _tool(self, action, *, required=None, optional=None):
         address = {}
         if self.has(Habit.SCOPED):
@@ -111,6 +137,9 @@ class Server:
     def _schema(self, role):
         if self._is_wrapped(role):
             return {"type": "object"}
+        if role == "people" and self.has(Habit.RECORDS):
+            record = {"type": "object", "properties": {"name": _TEXT, "type": _TEXT, "addresses": _TEXTS}}
+            return {"type": "array", "items": record}
         return _SCHEMAS.get(role, _TEXT)
 
     def _paging_arguments(self):
@@ -152,30 +181,37 @@ class Server:
 
     # Calls
 
+    def action_of(self, tool):
+        return next(action for action, name in self.names.tools.items() if name == tool)
+
     def call(self, tool, arguments):
         """Return the MCP result. Raises Disconnected."""
-        action = next(action for action, name in self.names.tools.items() if name == tool)
         try:
-            if action in READS:
-                return self._result(self._read(action, arguments))
-            return self._result(self._write(action, arguments))
+            text = json.dumps(self.perform(self.action_of(tool), arguments))
         except ToolError as error:
             return self._error(tool, str(error))
-
-    def _result(self, value):
-        if self.has(Habit.CURRENT_LIST):
-            return _text_result(json.dumps({"data": value, **self._beside_object()}))
-        if not self.has(Habit.ENVELOPE):
-            return _text_result(json.dumps(value))
-        if self.envelope == "text":
-            text = json.dumps(value)
+        if self.has(Habit.ENVELOPE) and self.envelope == "text" and not self.has(Habit.CURRENT_LIST):
             return _text_result(text) | {"structuredContent": {"result": text}}
+        return _text_result(text)
+
+    def perform(self, action, arguments):
+        """Return the response as a JSON value. Raises ToolError or Disconnected."""
+        self.store_queued_writes(self.now_s())
+        if action in READS:
+            return self._in_envelope(self._read(action, arguments))
+        return self._in_envelope(self._write(action, arguments))
+
+    def _in_envelope(self, value):
+        if self.has(Habit.CURRENT_LIST):
+            return {"data": value, **self._beside_object()}
+        if not self.has(Habit.ENVELOPE) or self.envelope == "text":
+            return value
         envelopes = {
             "data": {"data": value},
             "result": {"success": True, "errors": [], "messages": [], "result": value},
             "noun": {"ok": True, self.names.noun + "s" * isinstance(value, list): value},
         }
-        return _text_result(json.dumps(envelopes[self.envelope]))
+        return envelopes[self.envelope]
 
     def _beside_object(self):
         return {
@@ -198,7 +234,7 @@ class Server:
         for uid in self.store.objects:
             if self.public_id(uid) == wanted:
                 return uid
-        raise ToolError(f"{self.names.noun.capitalize()} '{wanted}' not found")
+        raise ToolError(404, f"{self.names.noun.capitalize()} '{wanted}' not found")
 
     # Reads
 
@@ -206,7 +242,8 @@ class Server:
         self.reads += 1
         if self.failing_reads:
             self.failing_reads -= 1
-            raise ToolError(_TRANSIENT_ERRORS[self.writes % len(_TRANSIENT_ERRORS)])
+            raise ToolError(*_TRANSIENT_ERRORS[self.writes % len(_TRANSIENT_ERRORS)])
+        self.has_unread_write = False
         if action == "get":
             return self._view(self._find(arguments))
         if action == "get_map":
@@ -290,17 +327,38 @@ class Server:
         uid = self._find(arguments)
         self._check_condition(uid, arguments)
         if action == "delete":
-            self._delete(uid, arguments)
+            effect = partial(self._delete, uid, arguments)
         else:
-            self.store.change(uid, self._new_values(action, self.store.objects[uid], arguments))
+            effect = partial(self.store.change, uid, self._new_values(action, self.store.objects[uid], arguments))
+        if self.delay_s < math.inf:
+            self._queue.append((self.now_s() + self.delay_s, effect))
+        self.store_queued_writes(self.now_s())
         if after:
             after()
+        if self.has(Habit.WRITES_LATE):
+            return {"job": self.writes, "status": "enqueued"}
         return {"id": arguments[self.names.key], "message": "Done."}
+
+    def store_queued_writes(self, until_s=math.inf):
+        while self._queue and self._queue[0][0] <= until_s:
+            _, effect = self._queue.pop(0)
+            effect()
+            self.has_unread_write = True
+
+    def merged(self, role, stored, sent):
+        """Return what a field holds after an update, or a write of the map, has sent it a value."""
+        if self.has(Habit.MERGES_LISTS) and role in ("tags", "people"):
+            return merged_lists(stored, sent)
+        if self.has(Habit.MERGES_DEEPLY) and role in ("settings", "map"):
+            return merged_maps(stored, sent)
+        if self.has(Habit.MERGES) and role == "settings":
+            return stored | sent
+        return sent
 
     def _check_condition(self, uid, arguments):
         current = self.store.objects[uid]["head"] if self.can_merge else f"v{self.store.versions[uid]}"
         if arguments.get(self.names.condition, current) != current:
-            raise ToolError(f"409 Conflict: the {self.names.noun} was modified")
+            raise ToolError(409, f"409 Conflict: the {self.names.noun} was modified")
 
     def _delete(self, uid, arguments):
         if self.has(Habit.IGNORES_DELETE):
@@ -321,7 +379,7 @@ class Server:
             case "delete_line":
                 return {"text": without_line(stored["text"], arguments[self.names.fields["line"]])}
             case "set_map":
-                return {"map": arguments[self.names.fields["map"]]}
+                return {"map": self.merged("map", stored["map"], arguments[self.names.fields["map"]])}
             case "merge":
                 return {"is_merged": stored["head"]}
         return self._updated_values(stored, arguments)
@@ -329,8 +387,7 @@ class Server:
     def _updated_values(self, stored, arguments):
         given = (role for role in WRITABLE if self.write_name(role) in arguments)
         values = {role: self._parsed(role, arguments[self.write_name(role)]) for role in given}
-        if self.has(Habit.MERGES) and "settings" in values:
-            values["settings"] = stored["settings"] | values["settings"]
+        values = {role: self.merged(role, stored[role], sent) for role, sent in values.items()}
         if self.has(Habit.CLEARS_KEYWORD) and "state" in values:
             values["keyword"] = "fixed" if values["state"] == STATES[0] else None
         if self.has(Habit.EMPTIES_OTHERS):
@@ -346,9 +403,9 @@ class Server:
             if role == "date" and value:
                 return datetime.fromisoformat(value).date().isoformat()
         except (KeyError, ValueError):
-            raise ToolError(f"Invalid value for {self.write_name(role)}") from None
+            raise ToolError(422, f"Invalid value for {self.write_name(role)}") from None
         if role == "owner" and value not in self.store.owners:
-            raise ToolError(f"Invalid value for {self.write_name(role)}")
+            raise ToolError(422, f"Invalid value for {self.write_name(role)}")
         return value
 
 

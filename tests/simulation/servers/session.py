@@ -3,12 +3,16 @@
 import asyncio
 import contextlib
 import io
+import json
 
 from rich.console import Console
 
+from execution.store._commands.saved_values import load_observation
 from server._approvals import approvals
 from server.cli._approvals.approve import _render_proposal
 from tests.server.wrapping.conftest import QuickApprover
+from tests.simulation.servers.api import Api
+from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.page import Page
 from tests.simulation.servers.server import READS
 
@@ -20,14 +24,25 @@ WAITS_S = (1.5, 2, 4, 15, 60, 120, 200)
 
 
 def set_up(desk, server):
-    """Remit takes no tool for a read unless the server marks it, or the operator names it."""
-    read_names = [server.names.tools[action] for action in READS]
-    reads = [tool["name"] for tool in server.tools() if tool["name"] in read_names]
-    options = [] if server.marks_reads else [word for name in reads for word in ("--read", name)]
-    desk.modes(NAME, *options, command=["true"])
+    if server.has(Habit.HTTP_API):
+        description = desk.home.with_name("openapi.json")
+        description.write_text(json.dumps(Api(server).description()))
+        desk.modes(NAME, "--openapi", str(description), "--operation", "*")
+    else:
+        desk.modes(NAME, *_operators_answers(server), command=["true"])
     limits = ("--uses", "900", "--open", "50", "--out", str(desk.home / "tokens/writer"))
     issued = desk.remit("token", "issue", "--agent", "writer", "--intent", NAME, *limits)
     assert issued.code == 0, issued.stdout
+
+
+def _operators_answers(server):
+    """Remit takes no tool for a read unless the server marks it, or the operator names it."""
+    for tool in server.tools():
+        action = server.action_of(tool["name"])
+        if action in READS and not server.marks_reads:
+            yield from ("--read", tool["name"])
+        if action not in READS and server.has(Habit.CHOSEN_READS):
+            yield from ("--pair", f"{tool['name']}={server.read_for(action)}")
 
 
 @contextlib.asynccontextmanager
@@ -72,6 +87,16 @@ class Session:
     async def approve(self, status):
         await self.approver.approve(status)
         return await self._settled(status | {"next_action": "wait"})
+
+    async def observed_diff(self, status):
+        """Return what people are shown of the readings around the write, or None."""
+        observation = await self.agent.installation.store.read(
+            lambda conn: load_observation(conn, status["command_id"])
+        )
+        if observation is None:
+            return None
+        self.log(f"Observed:\n{observation['diff']}")
+        return observation["diff"]
 
     async def _send(self, tool, **arguments):
         return await self.agent.send(tool, arguments | {"wait_seconds": 0})

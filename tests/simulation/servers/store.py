@@ -5,6 +5,7 @@ import itertools
 import uuid
 from random import Random
 
+from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.names import invented_word
 
 STATES = ("open", "waiting", "closed")
@@ -19,10 +20,10 @@ class Store:
     Words and numbers are never used twice, so a value on a page or in the store shows where it came from.
     """
 
-    def __init__(self, rng, *, renumbers, has_markup):
+    def __init__(self, rng, habits):
         self.rng = rng
-        self.renumbers = renumbers
-        self.has_markup = has_markup
+        self.renumbers = Habit.RENUMBERS in habits
+        self.habits = habits
         self.objects = {}
         self.versions = {}
         self.owners = {}
@@ -84,9 +85,9 @@ class Store:
             case "date":
                 return f"{2030 + serial // 336 % 60}-{serial // 28 % 12 + 1:02}-{serial % 28 + 1:02}"
             case "tags" | "people":
-                return [self.word(), self.word()]
+                return [self.new_member(role), self.new_member(role)]
             case "settings":
-                return {self.word(): self.word(), "retry_count": serial}
+                return self._new_settings(serial)
             case "map":
                 return {self.word(): [self.word()]}
             case "owner":
@@ -95,8 +96,33 @@ class Store:
             case "head":
                 return f"{self.rng.getrandbits(160):040x}"
 
+    def new_member(self, role):
+        if role == "people" and Habit.RECORDS in self.habits:
+            return {"name": self.word(), "type": self.rng.choice(["main", "backup"]), "addresses": [self.word()]}
+        return self.word()
+
+    def _new_settings(self, serial):
+        settings = {self.word(): self.word(), "retry_count": serial}
+        if Habit.NESTED_MAPS in self.habits:
+            settings["limits"] = {self.word(): self.word(), "unit": self.word()}
+        return settings
+
     def _new_text(self):
         sections = [f"## {heading}\n{self.word()} {self.word()}" for heading in HEADINGS]
-        if self.has_markup:
+        if Habit.SANITIZES in self.habits:
             sections.append(f"## Code\nArray<{self.word()}> && done\n<!-- {self.word()} -->")
         return "\n".join(sections)
+
+
+def merged_lists(stored, sent):
+    members = {}
+    for member in (*stored, *sent):
+        key = (member["name"], member["type"]) if isinstance(member, dict) else member
+        members[key] = member
+    return list(members.values())
+
+
+def merged_maps(stored, sent):
+    if not (isinstance(stored, dict) and isinstance(sent, dict)):
+        return sent
+    return stored | {name: merged_maps(stored.get(name), value) for name, value in sent.items()}

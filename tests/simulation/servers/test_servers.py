@@ -6,8 +6,8 @@ from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.run import examine
 from tests.simulation.servers.server import Server
 
-SEEDS = (*range(24, 55), 130)
-"""The last one has a request ID beside an object without an ID."""
+SEEDS = (*range(24, 55), 130, 212, 239, 261, 278)
+"""130 has a request ID beside an object without an ID. The later ones have the extra habits."""
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -2,9 +2,18 @@
 
 from dataclasses import dataclass, field
 
+from tests.simulation.servers.api import Api
 from tests.simulation.servers.habits import Habit
-from tests.simulation.servers.jobs import Event, Job, draw_action, draw_event, draw_event_before_undo, draw_job
-from tests.simulation.servers.page import Page, words_in
+from tests.simulation.servers.jobs import (
+    Event,
+    Job,
+    draw_action,
+    draw_delay_s,
+    draw_event,
+    draw_event_before_undo,
+    draw_job,
+)
+from tests.simulation.servers.page import Page, Statement, words_in
 from tests.simulation.servers.server import PAGE_SIZE, Disconnected, ToolError, with_section
 from tests.simulation.servers.store import HEADINGS, STATES, WRITABLE
 
@@ -14,6 +23,7 @@ class Call:
     """One command. The three copies of the store are from its page, from after the event, and from its end.
 
     `edit` has the values that a colleague gave the object. `page` is None if no approval was requested.
+    `is_stored_unseen` means that a late write was stored after Remit's last read. `after` includes such a write.
     """
 
     event: Event
@@ -24,6 +34,17 @@ class Call:
     after: dict = field(default_factory=dict)
     edit: dict = field(default_factory=dict)
     writes: int = 0
+    delay_s: float = 0
+    is_stored_unseen: bool = False
+    observed_diff: str | None = None
+
+    @property
+    def statement(self):
+        return Statement(self.status.get("say_to_user", ""))
+
+    @property
+    def changed_objects(self):
+        return [uid for uid, values in self.before.items() if self.after.get(uid) != values]
 
     @property
     def has_succeeded(self):
@@ -50,6 +71,17 @@ class Trial:
     again: Call | None = None
     is_new_object_shown: bool = True
 
+    @property
+    def calls(self):
+        return [call for call in (self.write, self.undo, self.again) if call]
+
+    @property
+    def shows_whole_list(self):
+        """Whether the page is about the list, because the pair does not look for the object in it."""
+        page = self.write.page
+        others = [values for uid, values in self.write.at_page.items() if uid != self.uid]
+        return page.predicts_nothing and page.shows(others[0]["name"])
+
 
 class TrialRunner:
     def __init__(self, rng, server, *, is_last):
@@ -62,10 +94,13 @@ class TrialRunner:
         self.job = draw_job(rng, server, draw_action(rng, server), self.uid)
         self.event = draw_event(rng, server, self.job, is_last=is_last)
         self.undo_event = draw_event_before_undo(rng, server)
+        self.delay_s = draw_delay_s(rng, server)
+        self.undo_delay_s = draw_delay_s(rng, server)
 
     async def run(self, session):
         self.session = session
         number = self.store.id_of(self.uid)
+        self.server.delay_s = self.delay_s
         write = await self._call(self.event, self._propose())
         trial = Trial(self.server, self.job, self.uid, write)
         if not write.has_succeeded:
@@ -77,15 +112,18 @@ class TrialRunner:
             trial.is_new_object_shown = not is_paged or list(self.store.objects).index(new) < PAGE_SIZE
             trial.again = await self._call(Event.NOTHING, self._propose())
         elif write.page.promises_undo and self.uid in self.store.objects and self.event is not Event.RENUMBERING:
+            self.server.delay_s = self.undo_delay_s
             trial.undo = await self._undo(self.undo_event, write)
         return trial
 
-    def _propose(self):
-        return self.session.propose(self.server.names.tools[self.job.action], self.job.arguments)
+    def _propose(self, **changes):
+        arguments = self.job.arguments | changes
+        if self.server.has(Habit.HTTP_API):
+            arguments = Api(self.server).proposed(self.job.action, arguments)
+        return self.session.propose(self.server.names.tools[self.job.action], arguments)
 
     def _propose_earlier_call(self):
-        names = self.server.names
-        return self.session.propose(names.tools["delete_line"], self.job.arguments | {names.fields["line"]: 0})
+        return self._propose(**{self.server.names.fields["line"]: 0})
 
     async def _undo(self, event, write):
         """The event happens either before the undo is proposed, or while it waits for its approval."""
@@ -100,7 +138,7 @@ class TrialRunner:
 
     async def _call(self, event, proposal):
         writes = self.server.writes
-        call = Call(event, self.store.snapshot(), {})
+        call = Call(event, self.store.snapshot(), {}, delay_s=self.server.delay_s)
         call.before = call.at_page
         earlier = await self._propose_earlier_call() if event is Event.EARLIER_CALL else None
         call.status = await proposal
@@ -108,12 +146,19 @@ class TrialRunner:
             call.page = await self.session.page(call.status)
             self.session.let_time_pass()
             if earlier:
+                self.server.delay_s = 0
                 await self.session.approve(earlier)
+                self.server.delay_s = call.delay_s
                 writes = self.server.writes
             self._let_happen(call)
             call.status = await self.session.approve(call.status)
+            call.observed_diff = await self.session.observed_diff(call.status)
+        self.server.store_queued_writes()
         call.after = self.store.snapshot()
         call.writes = self.server.writes - writes
+        if call.writes and call.delay_s:
+            call.is_stored_unseen = self.server.has_unread_write
+            self.session.log(f"The server's delay was {call.delay_s} s")
         self.server.before_write = None
         self.server.after_write = None
         self.server.failing_reads = 0
@@ -175,7 +220,7 @@ class TrialRunner:
         elif role == "state":
             value = next(state for state in STATES[::-1] if state not in (stored, self.job.values.get(role)))
         elif role in ("tags", "people"):
-            value = [*stored, self.store.word()]
+            value = [*stored, self.store.new_member(role)]
         elif role == "settings" and self.job.is_update:
             value = stored | {"retry_count": self.store.new_value("amount")}
         else:
@@ -213,4 +258,4 @@ def _disconnect():
 
 
 def _time_out():
-    raise ToolError("HTTP error 504: Gateway Timeout")
+    raise ToolError(504, "HTTP error 504: Gateway Timeout")
