@@ -36,7 +36,7 @@ class Page:
 
     @property
     def is_guarded(self):
-        return "their change may be overwritten" not in self.text
+        return not re.search("their change may be overwritten|does not check for other people", self.text)
 
     @property
     def promises_undo(self):
