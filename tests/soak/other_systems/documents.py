@@ -87,7 +87,7 @@ class Documents:
             name,
             create=self.create,
             state=self.state,
-            named="",
+            named=".docx",
             calls=lambda path: [(tool, {"filename": str(path), **arguments})],
             is_done=lambda state: state == result,
             edit=edit,

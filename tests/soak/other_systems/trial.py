@@ -10,13 +10,14 @@ from pathlib import Path
 from tests.server.console.visitor import text
 from tests.server.wrapping.profiled import approved
 from tests.server.wrapping.selections import key_file
-from tests.support.wrapping.jobs.checks import Job, Trial, _contents
+from tests.support.wrapping.jobs.checks import Findings, Job, Trial, _contents
 
 SETTLING_MAX_S = 600
 """If the read does not show a lost write, Remit waits five minutes for it before it asks a person."""
 _HEADINGS = r'<h1.*?</h1>|<h3><span class="number">.*?</h3>'
 _REMOVED = r'<span class="del">.*?</span>'
 _RISKS = r'<section id="risks".*?</section>'
+_DENIALS = r"did not store|still show|nothing had changed|also lost values"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,11 +40,19 @@ class CheckedJob(Job):
 
 @dataclass(kw_only=True)
 class RecordedTrial(Trial):
-    """The check "ran" fails if a job that nobody disturbed did not succeed."""
+    """The check "ran" fails if a job that nobody disturbed did not succeed.
+
+    A lost response restarts the server and can take minutes. `is_quick` leaves out that check and the undo.
+    """
 
     record: Path
     desk: object
     waived: list = field(default_factory=list)
+    is_quick: bool = False
+
+    @property
+    def checks(self):
+        return ("shown", "guarded") if self.is_quick else ("shown", "guarded", "recovered", "undone")
 
     def __post_init__(self):
         send = self.agent.send
@@ -71,7 +80,7 @@ class RecordedTrial(Trial):
 
     async def run(self, job):
         self._write("JOB", job.name)
-        findings = await super().run(job)
+        findings = Findings() if job.is_creation else await super().run(job)
         await self._check_undisturbed(job, findings)
         self._write("FINDINGS", findings)
         return findings
@@ -105,6 +114,8 @@ class RecordedTrial(Trial):
 
     async def _check_recovery_and_undo(self, job, findings, *, is_lost):
         """A false stop is a finding, and must not end the survey."""
+        if self.is_quick:
+            return
         try:
             await super()._check_recovery_and_undo(job, findings, is_lost=is_lost)
         except AssertionError as error:
@@ -129,6 +140,10 @@ class RecordedTrial(Trial):
         findings.check("ran", has_succeeded, ended["say_to_user"])
         if ended["done"] and has_succeeded != bool(job.is_done(stored)):
             findings.untrue.append(f"the status contradicts the store: {ended['say_to_user']}")
+        if job.is_done(stored) and re.search(_DENIALS, ended["say_to_user"]):
+            findings.untrue.append(f"the status doubts a correct write: {ended['say_to_user']}")
+        if not stored and "renamed or moved" in ended["say_to_user"]:
+            findings.untrue.append(f"a deleted object is called moved: {ended['say_to_user']}")
         if job.kept and job.kept in _contents(_REMOVED, page):
             if ended.get("verified"):
                 findings.untrue.append(f"the page removed {job.kept!r}, which stayed: {ended['say_to_user']}")

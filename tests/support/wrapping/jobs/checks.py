@@ -89,12 +89,16 @@ async def survey(desk, system, only=None):
 
 
 @contextlib.asynccontextmanager
-async def wrapped(desk, system):
+async def wrapped(desk, system, terminal=None):
+    """Without a `terminal` that answers its questions, setup gets `--yes`."""
     folder = desk.home.parent / "relay"
     folder.mkdir()
     (folder / "delay").write_text(str(DISTANCE_S))
     command = losing(folder, "-", *system.command) if system.command else ()
-    await desk.wrapped(SERVER, *system.options, command=command)
+    if terminal:
+        await terminal.wrap(desk.home, command)
+    else:
+        await desk.wrapped(SERVER, *system.options, command=command)
     async with serving(desk) as agent, operating(desk) as operator:
         yield Trial(system, folder, agent, operator)
 
