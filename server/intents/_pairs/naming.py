@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from server.intents._pairs.call import PairedCall
@@ -13,6 +14,7 @@ from server.intents.declared._fields.references import (
     ID_KEYS,
     NUMBER_KEYS,
     is_empty,
+    is_opaque_id,
     plain_name,
     snake_case,
     title_of,
@@ -24,6 +26,7 @@ _ADDRESS_CHARS_MAX: Final = 20
 """A longer address, such as a UUID, tells the approver nothing beside a title."""
 _TITLE_LINE: Final = re.compile(r"(?im)^(?:#+ +|[-* ]{0,4}(?:title|name|summary|subject)\**:\** +)(.+)")
 _TEXT_KEYS: Final = ("body", "text", "content", "description", "message", "path", "filename")
+_CHILD_ADDRESS: Final = re.compile(r"(?:\d+[./:#])+(\d+)")
 
 
 class _Address(NamedTuple):
@@ -76,11 +79,29 @@ def is_own(call: PairedCall, item: Any, *, is_member: bool = False) -> bool | No
         return True
     if call.pair.part and not set(comparable).isdisjoint(map(plain_name, re.split(r"[./:#,]", str(address.value)))):
         return None  # for the part `2.1`, a server may show the object 2, or the part under its own number
+    number = child_number(call)
+    if number and number in comparable and not is_member and not _may_be_parent(item, address, number):
+        return True
     # The only ID in a URL may be that of the object's owner, such as its zone.
     may_be_owner = address.is_guess and bool(call.method)
     if not comparable or may_be_owner:
         return None
     return False
+
+
+def child_number(call: PairedCall) -> str | None:
+    """Return `1` for an address such as `7.1`, whose object may show only its number within its parent."""
+    address = _own_address(call)
+    found = _CHILD_ADDRESS.fullmatch(str(address.value)) if address else None
+    return found[1] if found else None
+
+
+def _may_be_parent(item: dict[str, Any], address: _Address, number: str) -> bool:
+    """In `1.1`, both have the same number. The parent is the one that lists such a child."""
+    if number not in re.findall(r"\d+", str(address.value))[:-1]:
+        return False
+    lists = [value for value in item.values() if isinstance(value, list)]
+    return any(number in map(str, values_at(member, ID_KEYS)) for member in chain.from_iterable(lists))
 
 
 def _shown_ids(item: dict[str, Any], address: _Address, *, is_member: bool) -> list[Any]:
@@ -101,12 +122,26 @@ def name_of(call: PairedCall, item: Any) -> str:
     title = " ".join(_title(call, item).split())
     own = _own_address(call)
     address = _whole_address(call) if own is None else str(own.value)
+    if call.pair.raw and own is not None and own.is_guess:  # a position means nothing without its document
+        others = [str(value) for name, value in sorted(call.identity.items()) if snake_case(name) != own.name]
+        if others:
+            address = f"{address} in {'/'.join(others)}"
     if not title or title == address:
         return address
     is_telling = len(address) < _ADDRESS_CHARS_MAX and plain_name(address) != plain_name(title)
     if own is not None and is_telling:
         return f"{address} “{title}”"
     return f"“{title}”"
+
+
+def readable_address(call: PairedCall, item: Any) -> str:
+    """Return a long path that `name_of` has left out for an excerpt of the object's text, or else nothing."""
+    own = _own_address(call)
+    if own is None or own.suffix in ID_KEYS or is_opaque_id(own.value) or call.pair.title or call.pair.raw:
+        return ""
+    address = str(own.value)
+    is_excerpt = _title(call, item) in values_at(item, _TEXT_KEYS) and not title_of(item)
+    return address if is_excerpt and len(address) >= _ADDRESS_CHARS_MAX else ""
 
 
 def _whole_address(call: PairedCall) -> str:

@@ -27,6 +27,7 @@ from server.intents._pairs import wording
 from server.intents._pairs.call import BODY, PairedCall
 from server.intents._pairs.guard import digests_in_any_spelling, value_digest
 from server.intents._pairs.inverse import PairInverse
+from server.intents._pairs.naming import readable_address
 from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
 from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.responses import FAILED, NotShown
@@ -180,14 +181,14 @@ def _count(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
 
 def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
     """The object is not shown, but the call must still reach the one that the page names."""
-    named = Change(kind=state.call.pair.noun, name=state.name, action=ChangeAction.UNKNOWN)
+    named = Change(kind=state.call.pair.noun, name=_shown_name(state, ctx), action=ChangeAction.UNKNOWN)
     notes = (*wording.declared_values(state), _ONLY_NAMED)
     values = dict(state.guarded_with_name)
     if follows_other_calls(state):  # one of them may rename it
         values.pop(NAME_LABEL, None)
     digests = sorted(digests_in_any_spelling(values))
     return PreviewData(
-        title=_title(state),
+        title=_title(state, ctx),
         guard_terms=state.call.terms.to_document(),
         kept_digests=" ".join(digests) or None,
         changes_json=_as_json(ChangeList((named,), notes=notes), ctx),
@@ -202,7 +203,7 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
     earlier = after_earlier_calls(state, ctx.place)
     change = Change(
         kind=state.call.pair.noun,
-        name=state.name,
+        name=_shown_name(state, ctx),
         action=_action(state, earlier),
         caution="; ".join(wording.cautions(state, earlier)),
     )
@@ -211,7 +212,7 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
     is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
     preview = replace(
         _shown_values(state, earlier, reading, ctx),
-        title=_title(state),
+        title=_title(state, ctx),
         state_digest=reading.digest,
         kept_digests=_field_digests(state, earlier.loose),
         follows_earlier_calls=earlier.may_interfere or None,
@@ -260,7 +261,13 @@ def _action(state: ObjectState, earlier: EarlierCalls) -> ChangeAction:
     return ChangeAction.CHANGE if earlier.before or state.is_part else ChangeAction.CREATE
 
 
-def _title(state: ObjectState) -> str | None:
+def _shown_name(state: ObjectState, ctx: DeclaredContext) -> str:
+    """`state.name` is guarded and signed, so it stays as it is where a path tells the approver more."""
+    address = mask_secrets(readable_address(state.call, state.item), secrets_of(ctx.settings))
+    return shorten_title(address) if address else state.name
+
+
+def _title(state: ObjectState, ctx: DeclaredContext) -> str | None:
     """A tool's own title stays. That of an API's operation ends with its path, which the name replaces."""
     call = state.call
     if not state.name or (call.tool.declaration.title and not call.method):
@@ -268,7 +275,8 @@ def _title(state: ObjectState) -> str | None:
     action = _action_words(call)
     noun = call.pair.noun
     is_implied = noun == "object" or (call.pair.is_guarded and plain_name(noun) in plain_name(action))
-    subject = state.name if is_implied else f"{noun} {state.name}"
+    name = _shown_name(state, ctx)
+    subject = name if is_implied else f"{noun} {name}"
     if not call.pair.is_guarded and (own := title_of(call.given) or title_of(call.given.get(BODY))):
         subject = f"“{own}” in {subject}"
     labels = "".join(f" ({system.label})" for system in call.tool.declaration.systems.values() if system.label)

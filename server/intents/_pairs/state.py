@@ -14,7 +14,7 @@ from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
-from server.intents._pairs.naming import name_of
+from server.intents._pairs.naming import child_number, name_of
 from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import (
@@ -153,7 +153,7 @@ class ObjectState:
         own_ids = {name: value for name, value in self.ids.items() if name in ID_KEYS}
         if opaque := {name: value for name, value in own_ids.items() if is_opaque_id(value)}:
             return opaque
-        address = set(map(str, self.call.identity.values()))
+        address = {*map(str, self.call.identity.values()), child_number(self.call)}
         is_global = "id" in self.ids and str(self.ids["id"]) not in address
         return {"id": self.ids["id"]} if is_global else {}
 
