@@ -59,7 +59,7 @@ def _describe_choices(tables: Mapping[str, Any], changes: Mapping[str, TableChan
     paired = [name for writes in by_read.values() for name in writes]
     had_other_pair = [name for name in paired if pairs_of(tables[name]) and not is_chosen(tables[name])]
     if replaced := [name for name in had_other_pair if not is_open(name, tables[name])]:
-        yield f"This replaces the earlier pair of {name_list(replaced)}, with any diff of fields, condition or undo."
+        yield f"{name_list(replaced)} would otherwise have another pair, which may give a diff of fields and an undo."
     if removed := [name for name, change in changes.items() if "pair" in change.removed and name not in paired]:
         yield f"Removed the pair of {name_list(removed)}."
 

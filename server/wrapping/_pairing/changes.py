@@ -66,7 +66,7 @@ def confirmed_pair(table: Table) -> Any:
 
 def sets_fields(pair: Table) -> bool:
     """Only such a write can be found again in its object, or be repeated with the earlier values."""
-    return pair.get("action") == "update" and not pair.get("part")
+    return pair.get("action") == "update" and not (pair.get("part") or pair.get("raw"))
 
 
 def with_changes(text: str, changes: Mapping[str, TableChange]) -> str:
