@@ -35,6 +35,7 @@ from server.configuration.loader import CONFIG_NAME, Config, existing_home, load
 from server.exits import CommandFailed, ExitCode
 from server.wrapping import _move_in
 from server.wrapping._client_entry import ClientServer, resolve_entry
+from server.wrapping._client_roots import shared_root_notes
 from server.wrapping._client_settings.model import MODES, Limit, Restrictions, Tool
 from server.wrapping._client_settings.search import restrictions_of
 from server.wrapping._client_source import secrets_of, server_name, source_from_client
@@ -354,7 +355,7 @@ class _Mover:
             modes = _wrapped_tools(config, name)
             _check_modes_are_strict_enough(config, name, modes, restrictions)
             _check_losses(restrictions.obstacles([tool for tool, _ in modes.values()]), given_up)
-            return _Result(entry, "moved", "was wrapped already", name)
+            return _Result(entry, "moved", "was wrapped already", name, notes=shared_root_notes(config, name, server.root))
         taken = [*config.settings.intent, *(path.stem for path in self.home.glob("intents/*"))] if config else []
         name = server_name(entry.name, [*taken, *(each.server for each in others if each.server)])
         network = config.network() if config else DIRECT

@@ -213,6 +213,11 @@ class WrappedServer:
             intent = with_pairs(intent, tool, self._reads)
         changed = f"The server has changed or removed this tool. An operator must run `remit wrap {self.name}`."
         checks = [replace(each, message=changed) if each.name == SCHEMA_CHANGED else each for each in intent.checks]
+        if tool.location:
+            from server.intents._wrapped.location import location_check  # only homes with a browser load this
+
+            # It comes last, so that the least time passes between its read and the write.
+            checks.append(location_check(tool.declaration, tool.location, partial(_call_title, tool)))
         return replace(
             intent,
             checks=[Check(TURNED_OFF, is_tool_enabled, message=_TURNED_OFF_MESSAGE, until=STEP), *checks],

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 
 from server.configuration.loader import ConfigError
 from server.intents._wrapped.switches import switches_context
@@ -72,7 +72,7 @@ UNVERSIONED_KEYS: Final = (
     PREVIEWS_ONLY,
     SETUP_ASKED,
 )
-_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", *UNVERSIONED_KEYS)
+_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", "location", *UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
 
 
@@ -85,6 +85,14 @@ CALL_KEYS: Final = _model_keys(schema.CallTable) - {"item", "result"}
 _DECLARATION_KEYS: Final = (
     _model_keys(Declaration) - _STEP_KEYS - {"settings", "systems", "object_version", "plain_key"}
 )
+
+
+class LocationTable(schema.CallTable):
+    """A tool's `location`: the read of the URL at which it acts, and where it leaves the server."""
+
+    value: str = ""
+    when: str = "`true`"
+    moves_to: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,6 +132,7 @@ class WrappedTool:
     switches_context: bool = False
     refusals: tuple[tuple[str, str], ...] = ()
     pairs: tuple[PairTable, ...] = ()
+    location: LocationTable | None = None
     has_profile: bool = False
     is_offered: bool = True
     is_for_previews_only: bool = False
@@ -349,6 +358,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         switches_context=_switch(table, "switches_context") or switches_context(table),
         refusals=_refusals(own, table),
         pairs=() if is_read else _pairs(table, declaration),
+        location=None if is_read else _location(own, call, table),
         has_profile="profile" in table,
         repeat_when=_repeat_condition(own, call, table),
         paths=_argument_names(table, "paths", own["arguments"]),
@@ -420,6 +430,28 @@ def _repeat_condition(
     except InvalidDeclaration as error:
         raise InvalidDeclaration(error.key.replace("current", "repeat_when", 1), error.problem, error.fix) from None
     return declaration.current
+
+
+def _location(own: Mapping[str, Any], call: Mapping[str, Any], table: Mapping[str, Any]) -> LocationTable | None:
+    """Validate each expression like that of a warning, which can read the same values."""
+    if "location" not in table:
+        return None
+    fix = 'Write location = { tool = "NAME", arguments = { ... }, value = "EXPRESSION" }, with any when and moves_to.'
+    try:
+        location = LocationTable.model_validate(table["location"])
+    except ValidationError:
+        raise InvalidDeclaration("location", "has an unknown key or an invalid value", fix) from None
+    require(location.is_remote == bool(location.value), "location", "needs both a read and its value", fix)
+    write = {key: value for key, value in call.items() if key in (*CALL_KEYS, "name")}
+    read = {key: value for key, value in table["location"].items() if key in CALL_KEYS}
+    for key in sorted(table["location"].keys() & {"value", "when", "moves_to"}):
+        warning = {"message": key, "names": table["location"][key], **(read if key == "value" else {})}
+        try:
+            validate_declaration(_write_declaration(own, write, {"warn": [warning]}))
+        except InvalidDeclaration as error:
+            at = error.key.replace("warn.1", "location").replace(".names", f".{key}")
+            raise InvalidDeclaration(at, error.problem, error.fix) from None
+    return location
 
 
 def _argument_names(table: Mapping[str, Any], key: str, known: Collection[str]) -> tuple[str, ...]:

@@ -1,0 +1,149 @@
+"""An approved action in a browser runs only at the URL that its page named."""
+
+import asyncio
+import json
+import re
+import tomllib
+
+import pytest
+
+from tests.server.wrapping.client_account import new_account  # noqa: F401 (a fixture)
+from tests.server.wrapping.conftest import output
+from tests.server.wrapping.profiled import approved, plan, serving
+from tests.testbeds.third_party.clicked_site import clicked_site, playwright_command
+from tests.testbeds.tools_mcp import Upstream, tool
+
+CLICK = "web_browser_click", {"target": "#del"}
+STOPPED = "FAILED", "location_changed"
+TEXT = {"type": "string"}
+TABS = tool("browser_tabs", {"action": TEXT, "url": TEXT})
+STAGING = "https://shop.example/staging"
+
+
+@pytest.fixture
+def site():
+    with clicked_site() as server:
+        yield server
+
+
+@pytest.fixture
+def fake_browser(tmp_path):
+    tools = tool("browser_navigate", {"url": TEXT}), tool("browser_click", {"target": TEXT}), tool("browser_pinch")
+    server = Upstream(tmp_path / "browser", TABS, *tools)
+    server.command.append("@playwright/mcp")
+    show_url(server, STAGING)
+    return server
+
+
+def show_url(server, url):
+    server.answer_with(f"### Result\n- 0: [Other](https://other.example/)\n- 1: (current) [Shop]({url})")
+
+
+def actions(server):
+    return [call["name"] for call in server.received() if call["name"] != "browser_tabs"]
+
+
+def navigate(url):
+    return "web_browser_navigate", {"url": url}
+
+
+async def ending(agent, status):
+    status = await approved(agent, status)
+    return status["state"], status.get("error_code")
+
+
+async def page(desk, status):
+    return (await desk.asks("approve", status["command_id"], "--show", as_json=False)).stdout
+
+
+@pytest.mark.services
+async def test_the_real_server_clicks_only_on_the_approved_page(account, site):
+    desk = account.desk
+    program, *arguments = playwright_command(account.top)
+    account.write({"~/.claude.json": {"mcpServers": {"web": {"command": program, "args": arguments}}}})
+    moved = await asyncio.to_thread(account.move, "claude-code")
+    staging = f"{site.url}/staging"
+    async with serving(desk) as agent:
+        opened = await agent.run(*navigate(staging))
+        click = await agent.propose(*CLICK)
+        shown = await page(desk, click)
+        await agent.run(*navigate(f"{site.url}/production"))
+        assert (await ending(agent, click), site.clicks) == (STOPPED, [])
+        assert staging in shown
+        assert (account.top / "project" / re.search(r"\[Snapshot\]\((.+)\)", output(opened)["text"])[1]).is_file()
+
+        assert (await plan(agent, "Delete", [navigate(staging), CLICK]))["state"] == "SUCCESS"
+
+        # The dialog's click changes the title, which is not guarded.
+        click = await agent.propose(*CLICK)
+        await agent.run("web_browser_click", {"target": "#ask"})
+        await agent.run("web_browser_handle_dialog", {"accept": True})
+        assert await ending(agent, click) == ("SUCCESS", None)
+        assert site.clicks == ["/staging"] * 3
+
+        click = await agent.propose(*CLICK)
+        await agent.run("web_browser_tabs", {"action": "new", "url": f"{site.url}/imitation"})
+        assert await ending(agent, click) == STOPPED
+
+        click = await agent.propose(*CLICK)
+        assert "cannot tell which" in click["warnings"][0]
+        await agent.run("web_browser_close", {})
+        assert await ending(agent, click) == STOPPED
+
+        redirected = await plan(agent, "Delete", [navigate(f"{site.url}/redirect"), CLICK])
+        assert redirected["state"] == "AWAITING_APPROVAL"
+    assert site.clicks == ["/staging"] * 3
+    assert [note for note in moved["notes"] if "share one browser" in note]
+
+
+async def test_an_unknown_tool_is_guarded_and_secrets_in_the_url_are_compared_but_not_shown(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    secrets = "hunter2x", "k3J9xQ2mZ8pL4vN7c5Rt", "opensesame"
+    url = "https://ann:{}@shop.example/orders?env=test&code={}#access_token={}".format(*secrets)
+    show_url(fake_browser, url)
+    async with serving(desk) as agent:
+        waiting = await agent.propose("web_browser_pinch", {})
+        shown = await page(desk, waiting)
+        show_url(fake_browser, f"{url}2")
+        assert await ending(agent, waiting) == STOPPED
+    stored = b"".join(file.read_bytes() for file in desk.home.glob("remit.db*"))
+    assert "shop.example/orders?env=test" in shown
+    assert [each for each in secrets if each in shown + json.dumps(waiting) or each.encode() in stored] == []
+    assert actions(fake_browser) == []
+
+
+async def test_an_unreadable_url_stops_an_approved_call_and_gives_a_new_one_a_warning(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    async with serving(desk) as agent:
+        waiting = await agent.propose(*CLICK)
+        fake_browser.answer_with("The browser has crashed", isError=True)
+        assert await ending(agent, waiting) == STOPPED
+        assert "could not read" in (await agent.propose(*CLICK))["warnings"][0]
+    assert actions(fake_browser) == []
+
+
+async def test_a_plan_stops_if_its_page_has_changed_unless_it_navigates_first(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    async with serving(desk) as agent:
+        plans = []
+        for calls in ([CLICK], [navigate("https://shop.example"), ("web_browser_pinch", {})]):
+            listed = [{"tool": f"propose_{name}", "arguments": arguments} for name, arguments in calls]
+            plans.append(await agent.settled(await agent.send("propose_plan", {"title": "Tidy", "calls": listed})))
+        assert STAGING in await page(desk, plans[0])
+        assert STAGING not in await page(desk, plans[1])
+        show_url(fake_browser, "https://shop.example/")
+        assert [(await approved(agent, each))["state"] for each in plans] == ["FAILED", "SUCCESS"]
+    assert actions(fake_browser) == ["browser_navigate", "browser_pinch"]
+
+
+async def test_a_plan_asks_again_where_its_page_could_not_name_the_url(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    async with serving(desk) as agent:
+        status = await plan(agent, "Delete", [("web_browser_tabs", {"action": "select"}), CLICK])
+    assert (status["state"], actions(fake_browser)) == ("AWAITING_APPROVAL", [])
+
+
+def test_setup_says_that_no_call_is_guarded_without_the_list_of_tabs(desk, fake_browser):
+    done = desk.wrap("web", "--yes", "--off", "browser_tabs", command=fake_browser.command)
+    assert len([note for note in done.document["notes"] if "browser_tabs is off" in note]) == 1
+    assert "location" not in tomllib.loads((desk.home / "intents/web.toml").read_text())["tools"]["browser_click"]
