@@ -241,7 +241,7 @@ class ServerDraft:
 
     def _with_profile(self, text: str, saved: Mapping[str, Any], *, yes: bool) -> tuple[str, list[str]]:
         """`--yes` alone ends no rule. After a change of a mode or a tool, the profile's calls must follow it."""
-        profiled, notes = self.profile.apply(text, yes=yes)
+        profiled, notes = self.profile.apply(text, self.rules, yes=yes)
         is_unasked = yes and self.profile.wanted is None and profiled != text
         if not is_unasked or changed_tools(saved, tomllib.loads(text)):
             return profiled, notes

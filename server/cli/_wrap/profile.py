@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import Any
 
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
+from server.cli._wrap.rules import RuledTools, changed_tools
 from server.configuration.loader import Config, ConfigError
 from server.intents._profile_files import Profile, is_described, known_profiles
 from server.intents._profiles import (
@@ -74,19 +76,22 @@ class ProfileChoice:
             else:
                 choice.suggested = max(choice.suggested, mode, key=MODES.index)
 
-    def apply(self, text: str, *, yes: bool) -> tuple[str, list[str]]:
+    def apply(self, text: str, rules: RuledTools, *, yes: bool) -> tuple[str, list[str]]:
         """Return the file's text and notes for the operator. Raises CommandFailed or ConfigError."""
         match = matching_profile(text, self.profiles, self.origin)
         unfit = list(unfit_profiles(text, self.profiles, self.origin))
         if match is None:
             return self._without_profile(text, unfit)
-        offer = self._offer(match)
+        profiled, notes = with_profile(text, match.profile)
+        consequences = list(rules.consequences(changed_tools(tomllib.loads(text), tomllib.loads(profiled))))
+        offer = " ".join([self._offer(match), *consequences])
         about_server = [match.profile.note] if match.profile.note and not match.is_applied else []
         has_keys = any(map(is_described, match.profile.tools.values()))
         is_certain = match.is_applied or (self.is_new and not match.doubt) or not has_keys
         if not (self.wanted or is_certain or (not yes and confirm(f"{offer}\nUse it?", default=not match.doubt))):
             return text, [*unfit, *about_server, f"{offer} To use it, run `remit wrap {self.name} --profile`."]
-        profiled, notes = with_profile(text, match.profile)
+        if self.wanted or match.is_applied:  # otherwise the offer has named them
+            notes += consequences
         _check_profiled_text(text, profiled, match.profile)
         is_added = has_keys and not match.is_applied
         added = [RoutineNote(f"Added the {match.profile.name} profile: {match.profile.adds}.")] if is_added else []
@@ -115,7 +120,7 @@ class ProfileChoice:
         offer = f"Remit has a profile for the {match.profile.name} server, which adds {match.profile.adds}."
         if match.doubt:
             return f"{offer} This server has the same tools, but {match.doubt}, so it may behave differently."
-        return offer if self.is_new else f"{offer} Approval rules for the changed tools must be added again."
+        return offer
 
 
 def _check_profiled_text(text: str, profiled: str, profile: Profile) -> None:

@@ -7,9 +7,13 @@ import tomllib
 
 import pytest
 
+from execution.text._browser_tabs import current_tab_urls
+from server.configuration.loader import ConfigError
+from server.intents._wrapped.file import parse_wrapped_file
 from tests.server.wrapping.client_account import new_account  # noqa: F401 (a fixture)
 from tests.server.wrapping.conftest import output
 from tests.server.wrapping.profiled import approved, plan, serving
+from tests.support.wrapping.rules import add, serving_like_up
 from tests.testbeds.third_party.clicked_site import clicked_site, playwright_command
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -141,6 +145,46 @@ async def test_a_plan_asks_again_where_its_page_could_not_name_the_url(desk, fak
     async with serving(desk) as agent:
         status = await plan(agent, "Delete", [("web_browser_tabs", {"action": "select"}), CLICK])
     assert (status["state"], actions(fake_browser)) == ("AWAITING_APPROVAL", [])
+
+
+async def test_a_wrapped_server_gets_the_profile_only_on_request_and_its_rules_are_named(desk, fake_browser):
+    await desk.wrapped("web", "--no-profile", command=fake_browser.command)
+    rule = "--intent", "web.browser_click", "--where", "target=#del"
+    async with serving_like_up(desk):
+        added = await add(desk, *rule, name="old-clicks")
+        assert added.code == 0, added.stdout
+    for options in ([], ["--profile"]):
+        done = await asyncio.to_thread(desk.wrap, "web", "--yes", *options)
+        assert [note for note in done.document["notes"] if "old-clicks" in note]
+        assert ("current_tab_urls" in (desk.home / "intents/web.toml").read_text()) == bool(options)
+    async with serving_like_up(desk) as agent:
+        await add(desk, *rule, name="new-clicks")
+        assert (await agent.propose(*CLICK))["state"] == "SUCCESS"
+
+
+@pytest.mark.parametrize(
+    "location",
+    [{"tool": "browser_tabs"}, {"tool": "browser_tabs", "value": "txt"}, {"moves_to": "args.link"}, {"move": "x"}],
+)
+def test_a_mistake_in_a_location_is_reported_at_its_key(desk, fake_browser, location):
+    desk.modes("web", command=fake_browser.command)
+    desk.edit("web", "browser_click", location=location)
+    with pytest.raises(ConfigError) as raised:
+        parse_wrapped_file((desk.home / "intents/web.toml").read_text(), "web.toml")
+    assert "tools.browser_click.location" in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("tab", "urls"),
+    [
+        ("[A (b)](http://a/x_(y)) [isolatedContext: ann]", ["http://a/x_(y)"]),
+        ("[A](http://a/#](http://b/)", ["http://a/#](http://b/", "http://b/"]),
+        ("[](http://a/)\n### Modal state\n- 0: (current) [B](http://b/)", ["http://a/", "http://b/"]),
+        (f"[{'](a:' * 9}](http://a/)", []),
+    ],
+)
+def test_an_imitation_never_replaces_the_real_url(tab, urls):
+    assert current_tab_urls(f"### Result\n- 0: (current) {tab}") == urls
 
 
 def test_setup_says_that_no_call_is_guarded_without_the_list_of_tabs(desk, fake_browser):
