@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from server.wrapping._client_entry import ClientServer
+from server.wrapping._mcp_source import TIMEOUT_S
 from server.wrapping._source import ToolSource
 
 _SHARED_PROCESS: Final = "All chats now share one process, which gets its entry's variables but not your shell's."
@@ -27,3 +28,5 @@ def loss_notes(name: str, server: ClientServer, source: ToolSource) -> Iterator[
     timeout_s = source.system["timeout_s"]
     if server.timeout_s and server.timeout_s > timeout_s:
         yield f"Its timeout falls from {server.timeout_s:g} to {timeout_s:g} seconds, which is Remit's maximum."
+    if server.timeout_s and server.timeout_s > TIMEOUT_S:
+        yield "The client's own timeout for Remit's entry now limits its reads. Raise that if they are slow."

@@ -34,6 +34,11 @@ def send(**message):
 
 def call(params, log, is_modern):
     wanted = params["arguments"].get("ask")
+    if wanted == "overlap":  # it asks while a second call is open
+        second = json.loads(sys.stdin.readline())
+        response = call({"arguments": {"ask": "question"}}, log, is_modern)
+        send(id=second["id"], result={"content": []})
+        return response
     if wanted in _ERRORS:
         return {"error": _ERRORS[wanted]}
     answer = params.get("inputResponses", {}).get("only", {})

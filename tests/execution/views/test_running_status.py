@@ -61,3 +61,21 @@ async def test_no_commit_of_a_healthy_publication_leaves_it_unknown(tmp_path, mo
         assert (await world.settle(command_id)).live
     assert [each for each in said if "not known" in each] == []
     assert [each for each in said if "is running" in each]
+
+
+class Killed(BaseException):
+    """Ends a worker without letting it record anything."""
+
+
+async def test_a_publication_is_unknown_once_the_lease_of_its_dead_worker_has_ended(tmp_path):
+    async def die():
+        raise Killed
+
+    async with world_at(tmp_path) as world:
+        command_id = await world.until_approval(proposal())
+        await world.approve(command_id)
+        world.passage.after_send[PUBLISH] = die
+        with pytest.raises(Killed):
+            await world.settle(command_id)
+        world.clock.move_on(world.settings.lease_s)
+        assert "not known" in (await world.first.status.view(command_id)).say_to_user

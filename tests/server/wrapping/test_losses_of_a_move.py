@@ -64,6 +64,7 @@ def test_the_default_screen_names_each_loss(account, monkeypatch):
     losses = ("elicitation", "sampling", "progress", "prompts summarize", "working folder", "variables", "900", "share")
     assert [loss for loss in losses if loss not in screen] == []
     assert f"{account.desk.home}-servers/NAME" in screen
+    assert "client's own timeout" in screen
 
 
 def test_wrapping_a_command_names_a_working_folder_that_is_not_the_current_one(account, monkeypatch):

@@ -13,7 +13,7 @@ from server.intents._wrapped.file import parse_wrapped_file
 from tests.server.wrapping.client_account import new_account  # noqa: F401 (a fixture)
 from tests.server.wrapping.conftest import output
 from tests.server.wrapping.profiled import approved, plan, serving
-from tests.support.wrapping.rules import add, serving_like_up
+from tests.support.wrapping.rules import add, logged_in, serving_like_up
 from tests.testbeds.third_party.clicked_site import clicked_site, playwright_command
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -147,6 +147,24 @@ async def test_a_plan_asks_again_where_its_page_could_not_name_the_url(desk, fak
     assert (status["state"], actions(fake_browser)) == ("AWAITING_APPROVAL", [])
 
 
+async def test_a_call_that_uses_an_earlier_result_asks_again_with_its_url(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    calls = [
+        {"tool": "propose_web_browser_pinch", "arguments": {}},
+        {
+            "tool": "propose_web_browser_click",
+            "arguments": {"target": "e1"},
+            "use": [{"call": 1, "from": "/structured/id", "into": "/target"}],
+        },
+    ]
+    fake_browser.answer_with(f"- 0: (current) [Shop]({STAGING})", structuredContent={"id": "e7"})
+    async with serving(desk) as agent, logged_in(desk) as visitor:
+        status = await approved(agent, await agent.send("propose_plan", {"title": "Delete", "calls": calls}))
+        assert (status.get("state"), actions(fake_browser)) == ("AWAITING_APPROVAL", ["browser_pinch"]), status
+        shown = await visitor.get(re.search(r"/approvals/\w+", status["say_to_user"])[0])
+    assert STAGING in shown.text.partition("Runs only at")[2]
+
+
 async def test_a_wrapped_server_gets_the_profile_only_on_request_and_its_rules_are_named(desk, fake_browser):
     await desk.wrapped("web", "--no-profile", command=fake_browser.command)
     rule = "--intent", "web.browser_click", "--where", "target=#del"
@@ -158,8 +176,9 @@ async def test_a_wrapped_server_gets_the_profile_only_on_request_and_its_rules_a
         assert [note for note in done.document["notes"] if "old-clicks" in note]
         assert ("current_tab_urls" in (desk.home / "intents/web.toml").read_text()) == bool(options)
     async with serving_like_up(desk) as agent:
-        await add(desk, *rule, name="new-clicks")
-        assert (await agent.propose(*CLICK))["state"] == "SUCCESS"
+        assert (await add(desk, *rule, name="new-clicks")).code == 0
+        status = await agent.propose(*CLICK)
+    assert status["state"] == "SUCCESS", status["approval"]["why_manual"]
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,12 @@
 """Remit never answers a server's question, and says so wherever it has refused one."""
 
+import asyncio
 import json
 
 import pytest
 from mcp_types import CallToolResult
 
+from adapters.upstream.mcp_client import McpServerConnection, ToolCall
 from server.transport._brief import brief_result
 from tests.server.wrapping.profiled import plan, serving
 from tests.testbeds.asking_mcp import QUESTION, command
@@ -68,3 +70,23 @@ async def test_a_refused_request_for_a_model_is_named(desk, log, protocol, state
         status = await agent.run("tables_drop", {"ask": "model"})
     assert (status["state"], log.exists()) == (state, state == "SUCCESS")
     assert status["say_to_user"].count("MCP sampling") == 1
+
+
+async def test_a_question_during_two_calls_may_belong_to_either(log):
+    connection = McpServerConnection(name="tables", command=command(log))
+    try:
+        session, _ = await connection.tools()
+        calls = [ToolCall(connection, session, "show", {"ask": "overlap"}).run(60) for _ in range(2)]
+        responses = await asyncio.gather(*calls)
+    finally:
+        await connection.aclose()
+    assert [(each.is_error, "may belong" in each.note) for each in responses] == [(True, True)] * 2
+
+
+async def test_a_secret_in_a_question_is_masked(desk, log, monkeypatch):
+    monkeypatch.setenv("API_TOKEN", "all 12 tables")
+    await desk.wrapped("tables", "--env", "API_TOKEN", command=command(log))
+    async with serving(desk) as agent:
+        results = [await agent.run("tables_drop", {"ask": "question"}), await agent.read("tables_show", ask="question")]
+    assert all("Really drop [redacted]" in json.dumps(each) for each in results)
+    assert "12 tables" not in json.dumps(results)
