@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.core._calls.attachments import AGENT_REASON, MEDIA
-from execution.core._calls.check_fields import PreviewData
+from execution.core._calls.check_fields import LOCATION_CHECK, PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -738,7 +738,8 @@ class CustomApprovalScreen(RequestScreen):
             # A declared check repeats these fields in `data`, and without an ID it uses its own name.
             shown = {"id": check, **result["data"], "data": result["data"]}
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
-            found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
+            heading = "Runs only at" if check == LOCATION_CHECK else f"Read by the check {check}"
+            found[heading] = [*_exact_rows(identity), *_exact_rows(result["data"])]
         has_undo = self.can_be_undone or any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
         steps = [{**step, "summary": _filled_in(step["summary"], self.arguments)} for step in self.subject["steps"]]
         found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in steps]
