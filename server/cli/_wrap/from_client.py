@@ -136,7 +136,7 @@ def wrap_from(
     unseen = [each for each in results if not each.is_shown]
     lines = [f"{each.entry.name}: {each.reason}" for each in unseen if each.status == "failed"]
     lines += [*grouped_notes({each.server or "": each.unread_notes() for each in moved}), *notes]
-    lines += [f"{each.server}: {preview_summary(each.previews)}" for each in moved if each.previews]
+    lines += grouped_notes({each.server or "": [preview_summary(each.previews)] for each in moved if each.previews})
     if moved:
         lines.append(f"Moved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
         lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
@@ -355,7 +355,9 @@ class _Mover:
             modes = _wrapped_tools(config, name)
             _check_modes_are_strict_enough(config, name, modes, restrictions)
             _check_losses(restrictions.obstacles([tool for tool, _ in modes.values()]), given_up)
-            return _Result(entry, "moved", "was wrapped already", name, notes=shared_root_notes(config, name, server.root))
+            return _Result(
+                entry, "moved", "was wrapped already", name, notes=shared_root_notes(config, name, server.root)
+            )
         taken = [*config.settings.intent, *(path.stem for path in self.home.glob("intents/*"))] if config else []
         name = server_name(entry.name, [*taken, *(each.server for each in others if each.server)])
         network = config.network() if config else DIRECT

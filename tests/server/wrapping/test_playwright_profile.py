@@ -167,7 +167,7 @@ async def test_a_call_that_uses_an_earlier_result_asks_again_with_its_url(desk, 
 
 async def test_a_wrapped_server_gets_the_profile_only_on_request_and_its_rules_are_named(desk, fake_browser):
     await desk.wrapped("web", "--no-profile", command=fake_browser.command)
-    rule = "--intent", "web.browser_click", "--where", "target=#del"
+    rule = "--intent", "web.browser_click", "--where", "target=#del", "--agent", "writer", "--for", "30m"
     async with serving_like_up(desk):
         added = await add(desk, *rule, name="old-clicks")
         assert added.code == 0, added.stdout
