@@ -72,7 +72,16 @@ UNVERSIONED_KEYS: Final = (
     PREVIEWS_ONLY,
     SETUP_ASKED,
 )
-_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "pair", "types", "location", *UNVERSIONED_KEYS)
+_OWN_KEYS: Final = (
+    "mode",
+    "description",
+    "input_schema",
+    "read_only_hint",
+    "pair",
+    "types",
+    "location",
+    *UNVERSIONED_KEYS,
+)
 _LOG: Final = logging.getLogger("remit.intents")
 
 
