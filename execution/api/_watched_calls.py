@@ -235,7 +235,11 @@ class WatchedBinding(BoundIntent):
             return unverified
         if before and after and not self._was_read_too_early(ctx, before, after):
             return Present(receipt=receipt)  # the new reading may include someone's later change
-        data = {**without_read_back(whole.data), **found.receipt.data}
+        outdated = self.watch.differences(ctx, before, before) if before else {}  # what the early read has found
+        data = {
+            key: value for key, value in without_read_back(whole.data).items() if (key, value) not in outdated.items()
+        }
+        data |= found.receipt.data
         late = replace(whole, data=data, output=receipt.output, after=found.receipt.after)
         late = replace(late, observed=found.receipt.observed)
         return _seal_if_erasable(Present(receipt=late, seen=found.seen), context)

@@ -233,6 +233,8 @@ class _PairedBinding(WatchedBinding):
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
         """A write is verified only if the read shows all of its values."""
         found = await super()._verify(name, ports, context, receipt)
-        if isinstance(found, Present) and NOTICE in whole_receipt(receipt, name, context).data:
+        if not isinstance(found, Present) or found.receipt is not receipt:  # a later read has judged it again
+            return found
+        if NOTICE in whole_receipt(receipt, name, context).data:
             return replace(found, seen=False)
         return found

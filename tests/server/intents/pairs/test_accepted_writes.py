@@ -80,3 +80,13 @@ async def test_a_write_without_a_read_is_accepted_too(desk, api):
     await wrap_zone(desk, api)
     async with serving(desk) as agent:
         assert is_only_accepted(await agent.run(*edit(ttl=30)))
+
+
+async def test_a_read_that_lags_behind_a_removal_is_not_taken_for_a_merge(desk, api):
+    states = iter([["a", "the"]] * 3)
+    api.routes["GET /zones/1"] = lambda _: (200, {"id": 1, "words": next(states, ["a"])})
+    api.routes["PATCH /zones/1"] = 204, ""
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(words=["a"]))
+    assert (done["verified"], "kept the members" in done["say_to_user"]) == (True, False), done
