@@ -779,10 +779,7 @@ def missing_diff_note(arguments: Mapping[str, Any]) -> str:
     """For a call without a diff, say that its effect is unknown. A name does not tell whether a tool destroys data."""
     if shows_replaced_text(arguments):
         return ""
-    return (
-        "Remit cannot show what this replaces or deletes, if anything. "
-        "If someone changes it before the call runs, their change may be overwritten."
-    )
+    return "Remit cannot show what this replaces or deletes, if anything, and does not check for other people's edits."
 
 
 def _is_undoable(data: Mapping[str, Any]) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.profiled import approved, plan, serving, undo
-from tests.support.wrapping.one_resource import PAIR, Zone, edit, wrap_zone
+from tests.support.wrapping.one_resource import PAIR, Zone, edit, merged, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow
 DELETE = "dns_edit", {"id": 1}
@@ -57,3 +57,28 @@ async def test_an_id_is_the_same_as_a_number_and_as_a_text(desk, api, keys):
             waiting = await agent.propose(*edit(size=size))
             zone.stored = respell(zone.stored, change)
             assert (await approved(agent, waiting))["state"] == state
+
+
+@pytest.mark.parametrize(
+    ("stored", "keys"), [(None, {}), (None, {"pair": PAIR}), ({"id": 1}, {"pair": PAIR | {"action": "parent"}})]
+)
+async def test_a_call_that_may_only_create_is_not_said_to_overwrite(desk, api, stored, keys):
+    Zone(api, stored)
+    await wrap_zone(desk, api, "POST", **keys)
+    async with serving(desk) as agent:
+        page, _ = await page_of(desk, await agent.propose(*edit(name="new")))
+    assert ("overwritten" in page, "does not check for other people's edits" in page) == (False, True), page
+
+
+@pytest.mark.parametrize(
+    ("habits", "said"), [({"update": merged}, "kept the members"), ({"stale_reads": 100}, "did not confirm")]
+)
+async def test_the_history_does_not_present_a_guess_as_what_was_written(desk, api, monkeypatch, habits, said):
+    monkeypatch.setattr("execution.api._watched_calls.ACCEPTED_PAUSES_S", ())
+    Zone(api, {"id": 1, "words": ["a"]}, **habits)
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        await agent.run(*edit(words=["the"]))
+        audited = await desk.asks("audit")
+        history = await desk.asks("history", "--csv", as_json=False)
+    assert (audited.code, said in history.stdout) == (0, True), (audited, history)
