@@ -16,7 +16,7 @@ def current_tab_urls(text: str) -> list[str]:
 
     The server escapes nothing, so a title, a URL or a dialog's message can imitate any part of such a line.
     """
-    urls = []
+    urls: list[str] = []
     for line in dict.fromkeys(_CURRENT_TAB.findall(text)):
         title_ends = list(_TITLE_END.finditer(line))
         if len(urls) + len(title_ends) > _CANDIDATES_MAX:
