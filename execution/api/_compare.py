@@ -18,11 +18,10 @@ from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT
 from execution.core._calls.refusals import NOT_UTF8
 from execution.core.outcomes import FailureClass, Receipt, Unprepared
 from execution.text._changed_lines import change_digest
-from execution.text._line_diff import cut_diff, fit_diff, mark_tabs_and_crlf, unified_diff
+from execution.text._line_diff import cut_diff, fit_diff, fit_unchanged, mark_tabs_and_crlf, unified_diff
 
 DIFF_CHARS_MAX: Final = 65_536
 UNPREDICTED_HEADER: Final = "--- current, before the call"
-_OMITTED: Final = " further lines"
 _SEE_ARGUMENTS: Final = "… This is the present value. The arguments say what the call changes in it."
 
 
@@ -139,23 +138,27 @@ def describe_write(
 
 def describe_object(ctx: Context[Any, Any], value: object) -> PreviewData:
     """Return a diff without changes, which shows the object as it is. It is for a write that cannot be predicted."""
-    _, _, *lines = f"{_diff(secrets_of(ctx.settings), value, None, '')}\n\n".split("\n")
-    unchanged = [_as_unchanged(line) for line in lines[1:] if line]
-    return PreviewData(diff="\n".join([UNPREDICTED_HEADER, "+++ proposed", *unchanged, _SEE_ARGUMENTS]))
+    return _unpredicted(_unchanged_lines(ctx, value))
 
 
-def _as_unchanged(line: str) -> str:
-    if line.startswith("-"):
-        return f" {line[1:]}"
-    return line.replace(" removed and 0 added lines", _OMITTED)
+def _unchanged_lines(ctx: Context[Any, Any], value: object) -> str:
+    removal = _whole_diff(secrets_of(ctx.settings), value, None, "")
+    lines = removal.split("\n")[3:]  # after the header and the range
+    return "\n".join(f" {line[1:]}" if line.startswith("-") else line for line in lines if line)
+
+
+def _unpredicted(unchanged: str) -> PreviewData:
+    parts = [UNPREDICTED_HEADER, "+++ proposed", fit_unchanged(unchanged, DIFF_CHARS_MAX), _SEE_ARGUMENTS]
+    return PreviewData(diff="\n".join(filter(None, parts)))
 
 
 def describe_response(ctx: Context[Any, Any], value: object, *, is_deleting: bool) -> PreviewData:
     """Like `describe_object`, with a copy to download if the call deletes something or the page cannot show it all."""
     if value is None:
         return PreviewData()
-    data = describe_object(ctx, value)
-    if is_deleting or _OMITTED in str(data.diff):
+    unchanged = _unchanged_lines(ctx, value)
+    data = _unpredicted(unchanged)
+    if is_deleting or len(unchanged) > DIFF_CHARS_MAX:
         data = data.updated(PreviewData.of(_deleted_copy(ctx, value)))
     if is_deleting and data.packed_deleted_copy is None:
         return data.with_warning("Remit cannot keep a copy of what this call deletes.", WarningKind.LOSS)

@@ -95,6 +95,18 @@ def fit_diff(diff: str, chars_max: int) -> str:
     return "\n".join([*kept, _omission(lines[len(kept) :])])
 
 
+def fit_unchanged(diff: str, chars_max: int) -> str:
+    """Leave out the middle of a diff that has only unchanged lines."""
+    if len(diff) <= chars_max:
+        return diff
+    half = chars_max // 2
+    start = diff[:half].rpartition("\n")[0]
+    end = diff[-half:].partition("\n")[2]
+    omitted = diff[len(start) : len(diff) - len(end)]
+    count = omitted.count("\n") - 1
+    return f"{start}\n… {count:,} further lines: {len(omitted)} {_NOT_SHOWN}\n{end}"
+
+
 def cut_diff(diff: str, chars_max: int) -> str:
     """Keep only the start, as the diffs that releases up to 0.8.0 signed do."""
     if len(diff) <= chars_max:
