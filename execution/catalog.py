@@ -347,6 +347,8 @@ class ServerTool:
     """For a connector's write, the JSON Schema of its facts. It is empty if the connector does not describe them."""
     parts: Callable[[str, Mapping[str, Any]], tuple[str, list[dict[str, Any]]]] | None = None
     """`parts(place, arguments)` returns a title, and the arguments of the calls to make. Raises IntakeRefused."""
+    has_location: bool = False
+    """It acts on the page that is open in a browser, whose URL is not among its arguments."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

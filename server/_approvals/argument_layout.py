@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from difflib import SequenceMatcher
 from typing import Any, Final
 
+from execution.core._calls.check_fields import LOCATION_CHECK
 from execution.text._line_diff import collapse_whitespace, mark_tabs_and_crlf
 
 VALUE_CHARS_MAX: Final = 200
@@ -208,3 +209,8 @@ def _display_lines(text: str) -> list[str]:
 
 def _display_json(value: Any) -> str:
     return collapse_whitespace(json.dumps(value, ensure_ascii=False))
+
+
+def check_heading(check: str) -> str:
+    """Return the heading of the values that a check has read."""
+    return "Runs only at" if check == LOCATION_CHECK else f"Read by the check {check}"

@@ -13,7 +13,7 @@ from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
 from execution.text.invisible_chars import escape_invisible
 from execution.views._change_lists import is_undo, plan_sum
-from server._approvals.argument_layout import ArgumentBlock, argument_blocks
+from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, picture_of_call
 from server._approvals.plan_summary import PlanSummary, summarize_plan
@@ -116,7 +116,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
         for block in argument_blocks(arguments):
             yield replace(block, heading=f"{block.heading} of call {call.position}")
         for check, data in call.facts.items():
-            yield ArgumentBlock(f"Read for call {call.position} by the check {check}", list(_exact_rows(data)))
+            yield ArgumentBlock(f"{check_heading(check)} (call {call.position})", list(_exact_rows(data)))
 
     def blocks(self) -> list[ArgumentBlock]:
         return [block for call in self.group.calls for block in self.call_blocks(call)]

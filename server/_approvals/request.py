@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.core._calls.attachments import AGENT_REASON, MEDIA
-from execution.core._calls.check_fields import LOCATION_CHECK, PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -27,7 +27,7 @@ from execution.proposal import CommandView
 from execution.text._lost_text import describe_large_loss
 from execution.text.invisible_chars import escape_invisible
 from execution.views.titles import article_verb, command_title, undeclared_warning
-from server._approvals.argument_layout import ArgumentBlock, argument_blocks, shows_replaced_text
+from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading, shows_replaced_text
 from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
@@ -738,8 +738,7 @@ class CustomApprovalScreen(RequestScreen):
             # A declared check repeats these fields in `data`, and without an ID it uses its own name.
             shown = {"id": check, **result["data"], "data": result["data"]}
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
-            heading = "Runs only at" if check == LOCATION_CHECK else f"Read by the check {check}"
-            found[heading] = [*_exact_rows(identity), *_exact_rows(result["data"])]
+            found[check_heading(check)] = [*_exact_rows(identity), *_exact_rows(result["data"])]
         has_undo = self.can_be_undone or any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
         steps = [{**step, "summary": _filled_in(step["summary"], self.arguments)} for step in self.subject["steps"]]
         found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in steps]

@@ -38,6 +38,7 @@ from server._rules.scope import (
     combined_terms,
     fitted_terms,
     intents_by_name,
+    location_warnings,
     named_intents,
     server_tool,
     star_warnings,
@@ -192,6 +193,7 @@ def _rule_view(
         for warning in (
             *currency_warnings(intents[name], terms),
             *star_warnings(terms.where, terms.under),
+            *location_warnings(server_tool(at, name)),
             *fact_warnings(name, server_tool(at, name), terms.fact_limits),
         )
     ]

@@ -135,6 +135,13 @@ def star_warnings(where: Mapping[str, Sequence[str]], under: Mapping[str, Sequen
         yield f'The * in "{folder}" is an ordinary character. --under covers everything inside a folder without it.'
 
 
+def location_warnings(tool: ServerTool | None) -> list[str]:
+    """A person's approval holds for one URL, so they would expect the same of a rule."""
+    if tool is None or not tool.has_location:
+        return []
+    return ["This rule does not limit the URL: it approves calls on whichever page is open in the browser."]
+
+
 def combined_terms(terms: Mapping[str, RuleTerms]) -> RuleTerms:
     """Return one rule for several tools of a server. Each keeps its own version, settings and folders."""
     first = next(iter(terms.values()))

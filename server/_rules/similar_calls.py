@@ -24,7 +24,7 @@ from server._permissions.approving import possible_approvers
 from server._rules.facts import describe_limits, limits_from_example
 from server._rules.fields import _usage_error
 from server._rules.rules import SIMILAR_TO, build_terms
-from server._rules.scope import intents_by_name, path_arguments, server_tool, snake_case
+from server._rules.scope import intents_by_name, location_warnings, path_arguments, server_tool, snake_case
 from server.installation import Installation
 
 COUNTS: Final = (20, 100)
@@ -60,6 +60,7 @@ class SimilarCalls:
     lifetimes: Mapping[int, str]
     counts: tuple[int, ...] = COUNTS
     limits: tuple[FactLimit, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @property
     def condition(self) -> str:
@@ -160,7 +161,8 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
         arguments.append(
             SimilarArgument(name=name, folders=folders, can_be_free=can_be_free, is_free_by_default=name in tool.free)
         )
-    return SimilarCalls(shown=shown, arguments=tuple(arguments), lifetimes=lifetimes)
+    warnings = tuple(location_warnings(tool))
+    return SimilarCalls(shown=shown, arguments=tuple(arguments), lifetimes=lifetimes, warnings=warnings)
 
 
 def _tool_arguments(shown: RequestScreen) -> Mapping[str, Any]:

@@ -23,6 +23,7 @@ from execution.text.invisible_chars import escape_invisible
 from execution.views._change_requests import NO_REASON
 from execution.views.causes import explain_transport_error
 from execution.views.objects import ArticleState
+from server._approvals.argument_layout import check_heading
 from server._approvals.call_summary import summarize_call
 from server._approvals.stored_wording import is_exception, says_no_rule_exists
 from server._history.event_text import event_summary
@@ -121,6 +122,7 @@ _TEMPLATES.filters |= {
     "shown": wording.render_untrusted,
     "with_tables": with_tables,
     "call_summary": summarize_call,
+    "check_heading": check_heading,
     "moment": times.render_moment,
     "age": wording.format_duration,
     "said": wording.state_label,

@@ -39,7 +39,8 @@ class SimilarRule:
         tool = intent_name(self.calls.shown.saga.root)
         allowed = f"For one hour, {self.calls.agent} can run {tool} up to {self.terms.count} times"
         limits = f", if {conditions}" if conditions else ""
-        return f"{allowed} without approval{limits}." + (f" Any {free} is allowed." if free else "")
+        sentence = f"{allowed} without approval{limits}." + (f" Any {free} is allowed." if free else "")
+        return " ".join((sentence, *self.calls.warnings))
 
     async def signed(self, at: Installation, key: OperatorKey) -> OperatorAct:
         """Sign the rule without storing it. Raises CommandFailed."""

@@ -313,6 +313,7 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         paths=tool.paths,
         free=tool.free,
         switches_context=tool.switches_context,
+        has_location=bool(tool.location and tool.location.value),
         is_mcp=bool(mcp_tools_by_system([tool])),
         has_diff=tool.declaration.current is not None
         or needs_preview(tool.declaration)

@@ -165,6 +165,17 @@ async def test_a_call_that_uses_an_earlier_result_asks_again_with_its_url(desk, 
     assert STAGING in shown.text.partition("Runs only at")[2]
 
 
+async def test_whoever_signs_a_rule_is_told_that_it_holds_at_every_url(desk, fake_browser):
+    await desk.wrapped("web", command=fake_browser.command)
+    rule = "--intent", "web.browser_click", "--where", "target=#del", "--agent", "writer", "--for", "30m"
+    async with serving_like_up(desk) as agent, logged_in(desk) as visitor:
+        status = await agent.propose(*CLICK)
+        form = await visitor.get(f"/approvals/{status['command_id']}")
+        added = await add(desk, *rule, name="clicks")
+    assert "does not limit the URL" in form.text
+    assert "does not limit the URL" in added.stdout
+
+
 async def test_a_wrapped_server_gets_the_profile_only_on_request_and_its_rules_are_named(desk, fake_browser):
     await desk.wrapped("web", "--no-profile", command=fake_browser.command)
     rule = "--intent", "web.browser_click", "--where", "target=#del", "--agent", "writer", "--for", "30m"
