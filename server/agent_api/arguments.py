@@ -252,7 +252,8 @@ _SEO_SCHEMA: Final = WithJsonSchema(
         "additionalProperties": False,
     }
 )
-_FREE_OBJECT: Final = WithJsonSchema({"type": "object", "properties": {_AS_JSON: {"type": "string"}}})
+_AS_JSON_SCHEMA: Final = {"type": "string", "description": "This object as JSON text, if you cannot add other keys."}
+_FREE_OBJECT: Final = WithJsonSchema({"type": "object", "properties": {_AS_JSON: _AS_JSON_SCHEMA}})
 _PlainObject = Annotated[dict[str, Any], AfterValidator(_require_plain_json), _FREE_OBJECT]
 _JsonLd = Annotated[_PlainObject, BeforeValidator(_list_as_graph)]
 MoreEdits = Annotated[
@@ -477,7 +478,8 @@ class QueryCommandStatus(StrictArguments):
         default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for the command to end or to need a person."
     )
     until: Literal["done"] | None = Field(
-        default=None, description="Wait up to 30 seconds for the command to end, even while it awaits approval."
+        default=None,
+        description="Wait up to 30 seconds for the command to end. A new approval link is returned at once.",
     )
     attempt: int | None = Field(
         default=None, ge=0, description="With `until`, the number of this wait: 1, then 2, and so on."
@@ -498,7 +500,7 @@ class QueryCommandStatus(StrictArguments):
     unfinished: bool = Field(default=False, description="List only the commands that are waiting or running.")
     search: Link | None = Field(
         default=None,
-        description="Words or a URL to find in posts and in your proposals. With `read`, it narrows that list.",
+        description="Words or a URL to find on the whole site and in your proposals. It also narrows a `read`.",
     )
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(
         default=None,
