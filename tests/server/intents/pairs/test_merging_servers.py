@@ -115,3 +115,14 @@ async def test_a_secret_among_the_omitted_members_stays_masked(desk, api):
     async with serving(desk) as agent:
         page, _ = await page_of(desk, await agent.propose(*edit(login={"user": "bob"})))
     assert ("may remove" in page, password in page) == (True, False)
+
+
+async def test_a_patch_that_an_earlier_release_previewed_without_the_warning_still_runs(desk, api, monkeypatch):
+    zone = Zone(api, {"id": 1, "rrsets": [MX, NS, WWW]}, update=merged)
+    await wrap_zone(desk, api, current=CURRENT)
+    async with serving(desk) as agent:
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr("server.intents.declared._fields.merges.patch_caution", lambda *_: "")
+            waiting = await agent.settled(await agent.propose(*replace_record(MOVED)))
+        done = await approved(agent, waiting)
+    assert (done["state"], zone.stored["rrsets"]) == ("SUCCESS", [MX, NS, MOVED])
