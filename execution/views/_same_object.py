@@ -73,5 +73,5 @@ def _relation(root: Command, others: Sequence[Command]) -> str:
 
 
 def _share_only_title(root: Command, others: Sequence[Command]) -> bool:
-    shared = objects_of(root) & set().union(*map(objects_of, others))
-    return all(map(is_title_hash, shared))
+    named = {each for each in objects_of(root) if not is_title_hash(each)}
+    return all(named.isdisjoint(objects_of(other)) for other in others)

@@ -22,7 +22,7 @@ from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.compiler import _compile_definition
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Operation, Step
 from execution.api.redaction import secrets_of
-from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
+from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._calls.attachments import full_receipt, is_erased, unsealed_plan
 from execution.core._calls.batches import has_left_some_for_later, has_stopped_early, runs_in_batches
 from execution.core._calls.check_fields import PreviewData
@@ -364,9 +364,15 @@ def _is_guarded(binding: UndoBinding, params: Mapping[str, Any]) -> bool:
     return binding.watch is not None or planned[-1].lookup is not None
 
 
-def is_unguarded(undo_params: Mapping[str, Any]) -> bool:
-    """Whether the undo with this frozen plan would overwrite a later change without noticing."""
-    return _UNGUARDED in undo_params.get("arguments", {}).get("note", "")
+def is_unguarded(catalog: Catalog, original: SagaState) -> bool:
+    """Whether the undo that this command has would overwrite a later change without noticing."""
+    root = original.root
+    definition = catalog.find_or_newest(root.command_type, root.definition_version)
+    support = catalog.intents[definition.intent].undo if definition else None
+    if not isinstance(support, _UndoSupport):  # connectors and articles check for themselves
+        return False
+    _name, binding = support.versions[root.definition_version]
+    return not _is_guarded(binding, unsealed_plan(original))
 
 
 def undo_refusal(detail: str, code: str = NOT_UNDOABLE) -> IntakeRefused:

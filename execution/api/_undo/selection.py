@@ -192,7 +192,7 @@ class _Judge:
             undo = replace(undo, base=asdict(load_version_left_by(self.conn, saga)))
         previous = load_previous(self.conn, intent, saga.root.tenant, undo)
         params = intent.plan(undo, hashlib.sha256(undo.content or b"").hexdigest(), previous).params
-        if is_unguarded(params):
+        if is_unguarded(self.catalog, saga):
             return Stay(write, StayReason.OWN_UNDO, "Its undo cannot check for later changes.")
         if intent.in_group is not None and (obstacle := intent.in_group.obstacle(params)):
             return Stay(write, StayReason.OWN_UNDO, obstacle)
