@@ -250,6 +250,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console._approvals.pending": (
+        "execution.store._commands.registry:RootFilter",
+        "server._permissions.approving:possible_approvers",
         "functools:cache",
         "execution.core._person:responsible_person",
         "execution.core._principals:PERSON as OPERATOR",

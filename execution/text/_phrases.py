@@ -40,7 +40,7 @@ def parts_of(text: str) -> tuple[str, ...]:
     return text.parts if isinstance(text, Phrase) else (text,)
 
 
-def join_phrases(texts: Iterable[str], separator: str = " ") -> Phrase:
+def join_phrases(texts: Iterable[str], separator: str = " ") -> str:
     """Join the texts that are not empty, and keep their parts."""
     parts: list[str] = []
     for text in filter(None, texts):
@@ -52,7 +52,7 @@ def join_phrases(texts: Iterable[str], separator: str = " ") -> Phrase:
     return joined
 
 
-def phrase(template: str, /, **values: object) -> Phrase:
+def phrase(template: str, /, **values: object) -> str:
     """Like `template.format(**values)`, and keep the parts of the values. The template must be Remit's own text."""
     texts = []
     for literal, name, _format, _conversion in Formatter().parse(template):
@@ -61,7 +61,7 @@ def phrase(template: str, /, **values: object) -> Phrase:
     return join_phrases(texts, "")
 
 
-def step_names(names: Iterable[str], separator: str = ", ") -> Phrase:
+def step_names(names: Iterable[str], separator: str = ", ") -> str:
     """List steps by their stored names."""
     return join_phrases(map(StepName, names), separator)
 
@@ -71,6 +71,6 @@ def timestamp(at_ms: int) -> Timestamp:
     return Timestamp(format_timestamp(at_ms))
 
 
-def with_review_hint(clause: str) -> Phrase:
+def with_review_hint(clause: str) -> str:
     """End a sentence with the command that lists the reviews."""
     return join_phrases((clause, OffPage(": `remit review ls`"), "."), "")
