@@ -87,14 +87,14 @@ def with_changes(text: str, changes: Mapping[str, TableChange]) -> str:
     return tomlkit.dumps(document)
 
 
-def _closing_comments(removed: object) -> list[items.Item]:
+def _closing_comments(removed: object) -> list[items.Comment | items.Whitespace]:
     """The comments above the next tool are parsed as the end of a section such as `[tools.NAME.pair]`."""
     section = removed[-1] if isinstance(removed, items.AoT) else removed
     if not isinstance(section, items.Table):
         return []
-    closing: list[items.Item] = []
-    for key, item in section.value.body:
-        closing = [*closing, item] if key is None else []
+    closing: list[items.Comment | items.Whitespace] = []
+    for _, item in section.value.body:
+        closing = [*closing, item] if isinstance(item, items.Comment | items.Whitespace) else []
     return closing
 
 
