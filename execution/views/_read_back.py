@@ -141,7 +141,7 @@ def changed_nothing(saga: SagaState) -> bool:
 
 
 def _differs(found: Mapping[str, Any]) -> bool:
-    return found[READ_BACK] in (DIFFERS, ALSO_LOST) or STORED in found or NOT_STORED in found
+    return found[READ_BACK] in (DIFFERS, SHOWN_OTHERWISE, ALSO_LOST) or STORED in found or NOT_STORED in found
 
 
 def _read_back_fields(saga: SagaState) -> Mapping[str, Any]:

@@ -48,7 +48,7 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     if any(map(is_only_accepted, calls)):
         reversal = "the server later accepted an undo, whose result Remit has not seen"
     elif is_as_shown and any(map(was_stored_differently, calls)):
-        reversal = "an undo later ran, but the server did not store all the earlier values"
+        reversal = "an undo later ran, but the server's read does not show all the earlier values"
     view = view.with_outcome(f"was carried out, and {reversal}")
     return replace(view, undone_by=undo_id, live=False)
 

@@ -26,6 +26,7 @@ RECENT_S: Final = 300
 _CLOCK_SKEW_S: Final = 60
 _DIGEST_CHARS: Final = 16
 _LABEL_DEPTH_MAX: Final = 3
+_COUNTER_DEPTH_MAX: Final = 12
 _MEASURE_LINE: Final = re.compile(r"(?m)^[-* ]{0,4}(\w[\w ]{0,30})\*{0,2}:\*{0,2} +(-?\d[\d.:TZ+ -]{0,40})$")
 """A line of a report, such as `Urgency: 8.21`."""
 _TOKEN: Final = re.compile(r"\S{6,200}|\S{0,5}\d\S{0,20}(?: \S{1,20})?")
@@ -50,27 +51,44 @@ def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
     return dict(_labelled(_without_unguarded(members, "", terms)))
 
 
-def counted_content(call: PairedCall, response: Any, path: str = "", depth: int = 0) -> dict[str, Any]:
+def counted_content(call: PairedCall, response: Any) -> dict[str, Any]:
     """Return the numbers in a raw response that only look like bookkeeping, by their labels.
 
     Those are the ones that the call sets, and the count of the object's own comments inside an envelope.
     """
-    if not isinstance(response, dict) or depth > _LABEL_DEPTH_MAX:
-        return {}
     sent_names = set(_member_names(call.given))
-    found = {}
-    for name, member in response.items():
-        label = _path_of(path, name)
-        if name in call.pair.ignore or label in call.terms.unguarded:
-            continue
-        is_counter = type(member) in (int, float) and not steady({name: member}, depth=depth)
-        if is_counter and (plain_name(name) in sent_names or steady({name: member})):
-            found[label] = member
-        found |= counted_content(call, member, label, depth + 1)
+    found: dict[str, Any] = {}
+    for label, name, number in _counters(call, response):
+        is_sent = plain_name(name) in sent_names
+        is_in_list = "[]" in label
+        if is_in_list and is_sent:
+            found.setdefault(label, []).append(number)
+        elif not is_in_list and (is_sent or steady({name: number})):
+            found[label] = number
     return found
 
 
+def _counters(call: PairedCall, value: Any, path: str = "", depth: int = 0) -> Iterator[tuple[str, str, Any]]:
+    """Yield the label, the name and the value of each number that is taken for bookkeeping."""
+    if depth > _COUNTER_DEPTH_MAX:
+        return
+    if isinstance(value, list):
+        for member in value:
+            yield from _counters(call, member, f"{path or WHOLE}[]", depth + 1)
+    elif isinstance(value, dict):
+        for name, member in value.items():
+            label = _path_of(path, name)
+            if name in call.pair.ignore or label in call.terms.unguarded:
+                continue
+            if type(member) in (int, float) and not steady({name: member}, depth=depth):
+                yield label, name, member
+            yield from _counters(call, member, label, depth + 1)
+
+
 def _member_names(value: Any) -> Iterator[str]:
+    if isinstance(value, list):
+        for member in value:
+            yield from _member_names(member)
     if isinstance(value, dict):
         for name, member in value.items():
             yield plain_name(name)

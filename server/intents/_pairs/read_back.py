@@ -189,6 +189,8 @@ class ReadBack:
             return
         assert self.earlier is not None
         if self.earlier.is_part:  # its page showed no result, so a removal may be what was asked for
+            if effects.lost:
+                found.setdefault(NOTICE, _NOT_PREDICTED)
             if effects.changed == [WHOLE] or (effects.changed and self.call.is_read_private):
                 found[REMARK] = f"After the call, the {self.call.pair.noun} had changed."
             elif effects.changed:

@@ -36,8 +36,7 @@ class SideEffects:
 def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
     """Both states must have the whole object."""
     if earlier.call.pair.raw:  # the labels of its guard reach into envelopes, and leave out request IDs
-        labels = sorted(earlier.guarded.keys() | now.guarded.keys())
-        return SideEffects(changed=[each for each in labels if earlier.guarded.get(each) != now.guarded.get(each)])
+        return _changes_in_response(earlier.guarded, now.guarded)
     found = SideEffects()
     written = [*earlier.match.fields, *now.match.fields]
     if not all(each.sources for each in written):  # the write replaces all that the read shows
@@ -59,6 +58,35 @@ def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
         elif is_empty(new):
             found.cleared.append(label)
     return found
+
+
+def _changes_in_response(before: dict[str, Any], after: dict[str, Any]) -> SideEffects:
+    """A status names only the first few fields, so the emptied ones come first, and of those the outer ones."""
+    changes = list(_changed_fields(before, after))
+    changes.sort(key=lambda change: (not is_empty(change[1]), change[0].count(".")))
+    labels = [label for label, _ in changes]
+    return SideEffects(changed=list(dict.fromkeys(labels)))
+
+
+def _changed_fields(before: dict[str, Any], after: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the label and the new value of each field that differs, also in the records of a list."""
+    for name in sorted(before.keys() | after.keys()):
+        old = before.get(name)
+        new = after.get(name)
+        if old == new:
+            continue
+        if _are_same_records(old, new):
+            for old_record, new_record in zip(old, new, strict=True):
+                yield from _changed_fields(old_record, new_record, f"{prefix}{name}[].")
+        else:
+            yield f"{prefix}{name}", new
+
+
+def _are_same_records(before: Any, after: Any) -> bool:
+    if not (isinstance(before, list) and isinstance(after, list)):
+        return False
+    identities = list(map(identity_of, before))
+    return None not in identities and identities == list(map(identity_of, after))
 
 
 def _other_fields(item: Any, written: list[WrittenField], ignored: list[str]) -> dict[str, Any]:

@@ -15,7 +15,15 @@ from execution.api.calls import AnyContext, WrappedRequest
 from execution.api.model import Check, Compensation, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.attachments import SEALED, seal_receipt
-from execution.core._calls.read_back import DIFFERS, NOT_SHOWN_YET, NOTICE, READ_BACK, REMARK, was_accepted
+from execution.core._calls.read_back import (
+    DIFFERS,
+    NOT_SHOWN_YET,
+    NOTICE,
+    READ_BACK,
+    REMARK,
+    SHOWN_OTHERWISE,
+    was_accepted,
+)
 from execution.core._calls.readings import Readings, from_document, to_document
 from execution.core.command import StepContext
 from execution.core.outcomes import FailureClass, LookupResult, Present, Receipt, Unprepared
@@ -85,7 +93,8 @@ class PairedUndoBinding(UndoBinding):
         if is_accepted and not is_shown:
             found = {NOT_SHOWN_YET: True}
         elif not is_shown:
-            found[READ_BACK] = DIFFERS
+            read_back = self.watch.read_back(ctx, ctx.before, now)
+            found[READ_BACK] = DIFFERS if read_back and read_back.is_exact else SHOWN_OTHERWISE
         before_undo = from_document(saved.before)
         self._add_losses(found, ctx, before_undo, now)
         if before_undo is not None:

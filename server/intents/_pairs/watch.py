@@ -23,7 +23,7 @@ from server.intents._pairs.responses import NotShown, ReadFailed, find_object
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.table import Tool
 from server.intents._pairs.terms import Terms
-from server.intents.declared._partial_lists import PartialList, partial_list
+from server.intents.declared._partial_lists import PartialList, partial_inner_list, partial_list
 from server.intents.declared._watch import CHANGED
 from server.intents.declared.expressions import BadValue, split_template
 from server.intents.declared.models import settings_scope
@@ -73,6 +73,8 @@ class PairWatch:
         page = None
         if not call.pair.find:  # a member of a list is complete, however long the list is
             page = partial_list(read.declaration.checks[0], response, found.item)
+            if page is None and (call.pair.part or call.pair.raw):
+                page = partial_inner_list(read.declaration.checks[0], response, found.item)
         # Masking comes first, because a secret that was cut in two would no longer be recognized.
         name = shorten_title(mask_secrets(found.name, secrets_of(ctx.settings)), _NAME_CHARS_MAX)
         is_partial = page is not None and page.is_certain

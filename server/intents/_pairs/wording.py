@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -19,6 +20,8 @@ from server.intents.declared._fields.merges import may_remove
 from server.intents.declared._fields.values import WrittenField
 
 _VALUE_CHARS_MAX: Final = 100
+_ESCAPE: Final = re.compile(r"&#?\w{2,8};")
+"""A sanitizer leaves HTML's escapes in a text that has no tags."""
 _WHOLE_TEXT: Final = (
     "Remit takes the read's whole response for the stored text. If the server adds lines of its own, such as a "
     "heading, the diff shows them as removed, and there will be no undo."
@@ -164,7 +167,10 @@ def _guesses_whole_text(state: ObjectState) -> bool:
 
 
 def _replaces_unconfirmed_text(state: ObjectState) -> bool:
-    """An MCP server often cleans up or converts a text for its model."""
-    if state.call.pair.confirmed or state.call.method:
+    """An MCP server often cleans up or converts a text for its model. For an API, that needs a sign."""
+    if state.call.pair.confirmed:
         return False
-    return any(isinstance(each.stored, str) and len(each.stored.split()) > 1 for each in state.match.fields)
+    texts = [each.stored for each in state.match.fields if isinstance(each.stored, str)]
+    if state.call.method:
+        return any(_ESCAPE.search(text) and "<" not in text for text in texts)
+    return any(len(text.split()) > 1 for text in texts)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
@@ -13,6 +13,7 @@ from server.intents.declared.schema import CallTable
 
 PAGE_ITEMS_MIN: Final = 10
 """A shorter list is taken to be complete unless its response says otherwise, because default pages are longer."""
+_ENVELOPES_MAX: Final = 3
 _LIST_NAMES: Final = ("content", "data", "entries", "items", "records", "result", "results", "rows", "value", "values")
 
 
@@ -61,6 +62,17 @@ def partial_list(call: CallTable, response: CallResponse, value: Any) -> Partial
     if total or envelope.is_last_page() or not is_collection or call.tool or len(items) < PAGE_ITEMS_MIN:
         return None
     return PartialList(count=len(items), total=0, is_certain=False)
+
+
+def partial_inner_list(call: CallTable, response: CallResponse, shown: Any, depth: int = 0) -> PartialList | None:
+    """Like `partial_list`, for a list that is shown with its envelopes, and says there that it is incomplete."""
+    if not isinstance(shown, dict) or "id" in shown or depth > _ENVELOPES_MAX:
+        return None
+    page = partial_list(call, replace(response, body=shown), shown)
+    if page is not None and page.is_certain:
+        return page
+    inner_pages = (partial_inner_list(call, response, member, depth + 1) for member in shown.values())
+    return next(filter(None, inner_pages), None)
 
 
 def _longest_list(value: Any) -> tuple[str, list[Any]]:

@@ -163,7 +163,7 @@ async def test_what_the_read_does_not_show_is_not_claimed(desk, tracker):
         done = await agent.run(*update(3, milestone_id=2))
         assert "may not let Remit clear it" in page(agent)
         for status in (await undo(agent, done), await agent.settled(done)):
-            assert "did not store" in status["say_to_user"], status
+            assert "read does not show" in status["say_to_user"], status
 
 
 async def test_a_saved_secret_is_masked_encrypted_and_restored(desk, tracker):
