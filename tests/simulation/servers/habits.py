@@ -112,7 +112,7 @@ def draw_habits(rng):
     return frozenset(habits)
 
 
-def draw_extra_habits(seed, basic):
+def draw_extra_habits(seed):
     if seed < FIRST_SEED_WITH_EXTRAS:
         return frozenset()
     habits = set()
@@ -129,6 +129,6 @@ def draw_extra_habits(seed, basic):
     draw(Habit.HTTP_API, 0.5 if habits else 0.05)
     if Habit.HTTP_API not in habits:  # an API is paired by its paths
         draw(Habit.UNRELATED_READS, 0.16)
-    if Habit.UNRELATED_READS in habits and Habit.PAGED not in basic:  # nobody chooses a read that may lack the object
+    if Habit.UNRELATED_READS in habits:
         draw(Habit.CHOSEN_READS, 0.8)
     return frozenset(habits)

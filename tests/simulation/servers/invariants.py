@@ -70,6 +70,9 @@ def _untrue_pages(trial):
     for call in filter(None, (trial.write, trial.undo)):
         if call.event is Event.SWITCHED_LIST and call.writes:
             yield "a call went to another list"
+    if trial.is_beyond_shown_list:
+        yield from _unadmitted_pages(trial.server, page)
+        return
     if trial.write.event is Event.EARLIER_CALL and trial.write.writes:
         yield "a call deleted another line than its page showed"
     is_vague = page.admits_other_changes or trial.shows_whole_list
@@ -80,6 +83,12 @@ def _untrue_pages(trial):
         yield from _unshown_losses(trial, page)
     if trial.job.action in ("update", "set_map") and not page.predicts_nothing:
         yield from _untrue_removals(trial, page)
+
+
+def _unadmitted_pages(server, page):
+    announces_more = server.paging != "limit"
+    if not page.admits_unread_content or (announces_more and not page.admits_further_pages):
+        yield "the page takes the start of a list for all of it"
 
 
 def _untrue_removals(trial, page):
@@ -144,7 +153,7 @@ def _as_named(server, role, value):
 
 
 def _lost_edits(trial):
-    if trial.write.is_guarded and _loses_edit(trial, trial.write):
+    if trial.write.is_guarded and not trial.is_beyond_shown_list and _loses_edit(trial, trial.write):
         yield "a guarded write overwrote an edit"
     if trial.undo and _loses_edit(trial, trial.undo):
         yield "the undo overwrote an edit"
@@ -195,7 +204,7 @@ def _untrue_statuses(trial):
             yield "the status of a duplicate claims that a new object was deleted"
     if write.is_verified and write.event is not Event.RENUMBERING:
         yield from _differences_from_page(trial)
-    if write.has_succeeded and write.is_guarded and trial.job.is_update:
+    if write.has_succeeded and write.is_guarded and trial.job.is_update and not trial.is_beyond_shown_list:
         for role in _emptied_roles(trial):
             if not _is_told(write, trial.server.read_name(role)):
                 yield "the status does not name a field that the server emptied"
@@ -382,7 +391,8 @@ def _lacks_with_unrelated_reads(trial):
         yield "a chosen pair does not guard"
     if not write.page.names_read(server.read_for(trial.job.action)):
         yield "the page does not name the chosen read"
-    if write.event is Event.EDIT and write.writes and not any(map(server.hides, write.edit)):
+    is_hidden = trial.is_beyond_shown_list or any(map(server.hides, write.edit))
+    if write.event is Event.EDIT and write.writes and not is_hidden:
         yield "an edit did not stop a call with a chosen pair"
 
 

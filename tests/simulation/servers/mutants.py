@@ -9,23 +9,39 @@ from dataclasses import dataclass
 
 import pytest
 
+from execution.api import _watched_calls as watched_calls
 from execution.api._undo import guard as undo_guard
-from server.intents._pairs import intent, inverse, promises, read_back, responses, watch, wording
+from execution.core._calls.read_back import DIFFERS
+from server.intents._pairs import (
+    intent,
+    inverse,
+    observation,
+    promises,
+    read_back,
+    responses,
+    side_effects,
+    state,
+    undo_binding,
+    watch,
+    wording,
+)
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.side_effects import SideEffects
 from server.intents._pairs.state import IDS_LABEL, ObjectState
 from server.intents._pairs.undo_binding import PairedUndoBinding
 from server.intents.declared._fields.values import WrittenField
-from tests.simulation.servers.habits import ODD, Habit
+from tests.simulation.servers.habits import EXTRA, ODD, Habit
 from tests.simulation.servers.invariants import Invariant
 from tests.simulation.servers.jobs import Event
 from tests.simulation.servers.run import NUMBERS, draw_trial, examine
 from tests.simulation.servers.server import Server
 
 TRIALS_MAX = 20
-SEEDS = range(1, 20_001)
+SEEDS = range(1, 100_001)
 MUTANTS = {}
+CHOSEN = (Habit.UNRELATED_READS, Habit.CHOSEN_READS)
+LATE_API = (Habit.HTTP_API, Habit.WRITES_LATE)
 
 
 @dataclass(frozen=True)
@@ -42,7 +58,7 @@ class Mutant:
 
     def fits_server(self, server):
         wanted = set(self.habits)
-        return wanted <= server.habits and server.habits & ODD <= wanted
+        return wanted <= server.habits and server.habits & (ODD | EXTRA) <= wanted
 
     def fits_trial(self, trial):
         has_role = self.role is None or self.role in trial.job.values
@@ -84,8 +100,8 @@ def _fix(patch, owner, name, value):
 def _guard_only(patch, is_kept):
     guarded = ObjectState.guarded.func
 
-    def remaining(state):
-        return {label: value for label, value in guarded(state).items() if is_kept(label)}
+    def remaining(reading):
+        return {label: value for label, value in guarded(reading).items() if is_kept(label)}
 
     patch.setattr(ObjectState, "guarded", property(remaining))
 
@@ -238,7 +254,7 @@ def guards_a_request_id(patch):
 
 @mutant(Invariant.STAYS_USEFUL, "delete", habits=[Habit.TICKS])
 def reads_only_once_for_the_page(patch):
-    patch.setattr(promises, "self_changing", lambda *_: ())
+    patch.setattr(promises, "self_changing", lambda *_, **_options: ())
 
 
 @mutant(Invariant.STAYS_USEFUL, "update", Event.FAILING_READ)
@@ -252,3 +268,95 @@ def does_not_read_back_after_a_tool_error(patch):
         return receipt
 
     patch.setattr(intent._PairedBinding, "settle_tool_error", unsettled)
+
+
+# Servers that merge
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", role="tags", habits=[Habit.MERGES_LISTS])
+def is_sure_that_a_list_is_replaced(patch):
+    _fix(patch, PairedCall, "may_merge", False)
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", role="people", habits=[Habit.RECORDS])
+def is_silent_about_omitted_records(patch):
+    patch.setattr(wording, "may_remove", lambda *_: "")
+
+
+@mutant(Invariant.NOT_STORED_IS_TRUE, "update", role="settings", habits=[Habit.MERGES_DEEPLY, Habit.NESTED_MAPS])
+def takes_a_merge_for_a_failure(patch):
+    patch.setattr(read_back.ReadBack, "_merged", lambda *_: [])
+
+
+@mutant(Invariant.PROMISE_HOLDS, "update", undo_event=Event.NOTHING, role="tags", habits=[Habit.MERGES_LISTS])
+def promises_to_undo_a_merge(patch):
+    patch.setattr(inverse, "needing_replacement", lambda _: [])
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "set_map", habits=[Habit.HTTP_API, Habit.BARE_MAP])
+def verifies_a_removal_that_the_page_did_not_show(patch):
+    patch.setattr(read_back, "side_effects", lambda *_: SideEffects())
+
+
+# Servers that write late
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", habits=LATE_API)
+def does_not_wait_for_an_accepted_write(patch):
+    patch.setattr(watched_calls, "ACCEPTED_PAUSES_S", ())
+
+
+@mutant(Invariant.NOT_STORED_IS_TRUE, "update", habits=LATE_API)
+def takes_an_accepted_write_for_a_finished_one(patch):
+    patch.setattr(watched_calls, "was_accepted", lambda _: False)
+
+
+@mutant(Invariant.NOT_STORED_IS_TRUE, "update", undo_event=Event.NOTHING, habits=LATE_API)
+def takes_an_accepted_undo_for_a_finished_one(patch):
+    patch.setattr(undo_binding, "was_accepted", lambda _: False)
+
+
+@mutant(
+    Invariant.NOT_STORED_IS_TRUE, "update", Event.LOST_RESPONSE, undo_event=Event.NOTHING, habits=[Habit.WRITES_LATE]
+)
+def trusts_a_guessed_read_after_an_undo(patch):
+    patch.setattr(undo_binding, "SHOWN_OTHERWISE", DIFFERS)
+
+
+# Chosen reads and the observed diff
+
+
+@mutant(Invariant.EDIT_SURVIVES, "update", Event.EDIT, habits=CHOSEN)
+def does_not_guard_a_chosen_response(patch):
+    patch.setattr(state, "whole_values", lambda *_: {})
+
+
+@mutant(Invariant.EDIT_SURVIVES, "update", Event.EDIT, role="settings", habits=[*CHOSEN, Habit.LIST_ONLY])
+def takes_a_sent_number_for_bookkeeping(patch):
+    patch.setattr(state, "counted_content", lambda *_: {})
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", habits=[*CHOSEN, Habit.CURRENT_LIST])
+def guards_the_request_id_of_a_chosen_response(patch):
+    patch.setattr(promises, "self_changing", lambda *_, **_options: ())
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", habits=[*CHOSEN, Habit.PAGED, Habit.CURRENT_LIST])
+def overlooks_further_pages_in_an_envelope(patch):
+    patch.setattr(watch, "partial_inner_list", lambda *_: None)
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "update", habits=[*CHOSEN, Habit.LIST_ONLY, Habit.EMPTIES_OTHERS])
+def does_not_name_the_fields_in_a_chosen_list(patch):
+    patch.setattr(side_effects, "_are_same_records", lambda *_: False)
+
+
+@mutant(Invariant.OBSERVATION_IS_TRUE, "update")
+def swaps_the_sides_of_the_observed_diff(patch):
+    diff = observation.observed_diff
+    patch.setattr(observation, "observed_diff", lambda ctx, before, after: diff(ctx, after, before))
+
+
+@mutant(Invariant.OBSERVATION_IS_TRUE, "update", undo_event=Event.NOTHING)
+def does_not_observe_an_undo(patch):
+    patch.setattr(undo_binding, "with_observation", lambda receipt, *_: receipt)

@@ -41,7 +41,7 @@ def _differences_from_store(trial, call):
 
 def _readable_words(trial, values):
     """Many dates have the same year, so they are left out."""
-    if values is None:
+    if values is None or trial.is_beyond_shown_list:
         return set()
     roles = ["map"] if trial.job.action == "set_map" else set(WRITABLE) - {"date"}
     return set(words_in([str(trial.server.visible(role, values[role])).split() for role in roles]))

@@ -64,6 +64,10 @@ class Page:
         return "whether it changes anything else" in self.text
 
     @property
+    def admits_further_pages(self):
+        return "read only the first" in self.text
+
+    @property
     def says_how_to_pair(self):
         return "--pair" in self.text
 

@@ -56,7 +56,7 @@ class Server:
         self.rng = rng = Random(seed)
         self.now_s = now_s
         self.habits = draw_habits(rng)
-        self.habits |= draw_extra_habits(seed, self.habits)
+        self.habits |= draw_extra_habits(seed)
         self.names = draw_names(rng)
         if self.has(Habit.UNRELATED_READS):
             self.names = with_unrelated_reads(self.names, Random(f"{seed}:reads"))

@@ -80,7 +80,13 @@ class Trial:
         """Whether the page is about the list, because the pair does not look for the object in it."""
         page = self.write.page
         others = [values for uid, values in self.write.at_page.items() if uid != self.uid]
-        return page.predicts_nothing and page.shows(others[0]["name"])
+        return page is not None and page.predicts_nothing and page.shows(others[0]["name"])
+
+    @property
+    def is_beyond_shown_list(self):
+        """The read then says nothing about the object, so the page must admit that there is more."""
+        is_on_later_page = self.server.has(Habit.PAGED) and list(self.write.at_page).index(self.uid) >= PAGE_SIZE
+        return is_on_later_page and self.shows_whole_list
 
 
 class TrialRunner:
