@@ -17,6 +17,7 @@ from execution.views._changed_objects import changed_objects, indexed_names
 from server.installation import Installation
 from server.jobs import schedule
 from server.jobs._search_blocks import build_search_blocks
+from server.jobs._search_repair import repair_search_texts
 
 JOB: Final = "name index"
 EVERY_S: Final = 300.0
@@ -36,8 +37,12 @@ class IndexProgress:
 
 async def index_periodically(at: Installation) -> None:
     """Index texts and names until cancelled. Workers that index the same command write the same entries."""
+    repaired_until_ms = 0
     while True:
         await asyncio.sleep(EVERY_S)
+        settled_ms = at.clock.now_ms() - SETTLED_MS
+        await repair_search_texts(at, since_ms=repaired_until_ms)
+        repaired_until_ms = settled_ms
         await build_search_blocks(at.store)
         while await index_next_batch(at):
             pass

@@ -78,6 +78,7 @@ async def found_by(find, at, text, **filters):
 
 async def results_everywhere(journal, text):
     of_agent = await journal.agent_search(text)
+    assert hasattr(of_agent, "commands") or "invalid_argument" in of_agent.model_dump_json(), of_agent
     return {
         "commands": await found_by(search, journal.at, text),
         "filtered": await found_by(search, journal.at, text, state="SUCCESS", principal="agent:writer"),
@@ -138,8 +139,8 @@ async def test_the_index_finds_what_reading_every_command_finds(either_journal):
     chance = random.Random(1)
     texts = [*PIECES, *(row.text for row in rows), *(row.root_id for row in rows[:5])]
     queries = ["quittung", "退", "GROSSE", "ticket-1", "nowhere", "%", "\x00", rows[0].root_id, rows[0].root_id[9:15]]
-    queries += [rows[0].object_name[-8:], " ".join("e" * 99)]
-    queries += [draw_query(chance, texts) for _ in range(sampled(15, full=400))]
+    queries += [rows[0].object_name[-8:], " ".join("e" * 99), "İstan 退款"]
+    queries += [draw_query(chance, texts) for _ in range(sampled(15, full=200))]  # a token has 500 queries
     with_results = 0
     for text in queries:
         with patch.object(TextQuery, "narrow", lambda _query, _conn, conditions: conditions):
@@ -248,10 +249,20 @@ async def test_a_search_does_not_reveal_that_a_hidden_command_matches(journal):
         assert pages[0] == pages[1]
 
 
-async def test_a_workers_periodic_job_builds_the_blocks(journal, monkeypatch):
-    monkeypatch.setattr(search_blocks, "BLOCK_ROWS", 1)
+async def test_a_worker_repairs_what_an_earlier_release_did_and_builds_the_blocks(either_journal, monkeypatch):
+    at = either_journal.at
+    command_id = await private_command(either_journal)
+    with patch("execution.store._objects.search_texts.refresh_owners"):
+        await erase_arguments(at, command_id)
+    never_indexed = schema.SEARCH_TEXTS.delete().where(schema.SEARCH_TEXTS.c.root_id == either_journal.original_id)
+    await at.store.transact(lambda conn: conn.execute(never_indexed).close())
+    assert await found_by(search, at, "she asked.") == []
+    assert await traces_of_private_word(at) == {"text"}
+
     monkeypatch.setattr(_name_index, "EVERY_S", 0)
     stopping = patch.object(_name_index, "index_next_batch", side_effect=asyncio.CancelledError)
     with stopping, pytest.raises(asyncio.CancelledError):
-        await _name_index.index_periodically(journal.at)
-    assert [row.block for row in await rows_of(schema.SEARCH_TEXTS, journal.at)] == [1]
+        await _name_index.index_periodically(at)
+    assert await found_by(search, at, "she asked.") == [either_journal.original_id]
+    assert await traces_of_private_word(at) == set()
+    assert {row.block for row in await rows_of(schema.SEARCH_TEXTS, at)} == {1}
