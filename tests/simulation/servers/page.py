@@ -61,7 +61,7 @@ class Page:
 
     @property
     def admits_other_changes(self):
-        return "whether it changes anything else" in self.text
+        return "whether it changes more than" in self.text
 
     @property
     def admits_further_pages(self):
