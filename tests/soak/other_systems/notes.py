@@ -17,6 +17,7 @@ from tests.support.wrapping.jobs.checks import System
 
 BODY = "## Open\nCall Ann about the lease\n\n## Done\nMail Ben\n"
 INDEXING_MAX_S = 180
+USUAL_INDEXING_S = 15
 OFFLINE = (
     "BASIC_MEMORY_AUTO_UPDATE=false",
     "BASIC_MEMORY_NO_PROMOS=1",
@@ -52,7 +53,11 @@ class Notes:
             checksum = hashlib.sha256(file.read_bytes()).hexdigest()
             return self._query("SELECT checksum FROM entity WHERE file_path = ?", path) == [(checksum,)]
 
-        wait_until(is_indexed, timeout_s=INDEXING_MAX_S)
+        try:
+            wait_until(is_indexed, timeout_s=USUAL_INDEXING_S)
+        except AssertionError:  # the indexer can miss a file that appears together with its folder
+            file.write_bytes(file.read_bytes())
+            wait_until(is_indexed, timeout_s=INDEXING_MAX_S)
 
     def create(self):
         number = next(self._numbers)

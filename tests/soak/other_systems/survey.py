@@ -30,7 +30,7 @@ ANSWERS = {
         "No preview.* search_and_replace": "get_document_text",
         "No preview.* delete_paragraph": "get_paragraph_text_from_document",
     },
-    projects: {"No preview.* move_task": "get_tasks", "No preview.* remove_subtask": "get_task"},
+    projects: {"No preview.* move_task": "move_task=get_task(id=from)", "No preview.* remove_subtask": "get_task"},
 }
 
 
