@@ -35,7 +35,7 @@ def cli():
 
 
 def unknown_words(command, line):
-    if line == "help --all":  # handled before the command line is parsed
+    if line in ("help --all", "--version"):  # handled before the command line is parsed
         return []
     words = re.sub(r'"[^"]*"', "VALUE", line).split()
     while words and hasattr(command, "commands") and re.fullmatch("[a-z][a-z-]*", words[0]):
