@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from itertools import takewhile
-from typing import Any
+from typing import Any, Final
 
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
 from server.wrapping._pairing.by_name import is_getter
@@ -13,6 +13,9 @@ from server.wrapping._pairing.by_path import Route, routes_of
 from server.wrapping._pairing.matches import constant_for, is_second_key, object_nouns, shapes_response, source_of
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import KEYS, OPAQUE_KEYS, phrase_of, singulars, words_of
+
+_OWNED_COLLECTIONS_MIN: Final = 3
+"""With this many collections below it, a path is an owner, such as a repository. Its read does not show them."""
 
 
 @dataclass(frozen=True)
@@ -85,11 +88,54 @@ class Fitter:
         reads = [name for name, table in self.tables.items() if table["mode"] == "read"]
         fits = [self.fit(write, read) for read in reads if self._may_be_related(write, read)]
         complete = [fit for fit in fits if not fit.missing]
+        if write in self._routes:
+            complete = self._nearest_by_path(self._routes[write], complete)
         addressed = [fit for fit in complete if fit.address]
         reliable = [fit for fit in addressed if fit.suits_most_calls]
         # A read without arguments fits every write, so it must at least be about the same thing.
         offered = reliable or addressed or [fit for fit in complete if _shares_noun(fit)]
         return sorted(offered, key=lambda fit: (-len(fit.address), not is_getter(fit.read)))
+
+    def likely_read(self, write: str) -> str | None:
+        """Return the first offer that has more in common with the write than the argument of an owner."""
+        return next((fit.read.name for fit in self.offers(write) if self._has_same_object(fit)), None)
+
+    def _has_same_object(self, fit: Fit) -> bool:
+        if fit.write.name in self._routes and fit.read.name in self._routes:
+            return _is_on_path(self._routes[fit.write.name], self._routes[fit.read.name])
+        nouns = set(singulars(fit.read.phrase.subject))
+        if not nouns.isdisjoint(singulars(fit.write.phrase.subject)[-1:]):
+            return True
+        owners = {word for each in fit.address if each.words[-1] in OPAQUE_KEYS for word in each.words[:-1]}
+        if not is_getter(fit.read) or (owners and owners.isdisjoint(nouns)):  # such as `get_stats(server_id)`
+            return False
+        # Arguments that also lead to other kinds of objects name their owner.
+        address = {wanted.path[-1] for wanted, _ in fit.sources}
+        reads = [each for name, each in self.tools.items() if self.tables[name]["mode"] == "read"]
+        neighbours = [read for read in reads if address <= {each.path[-1] for each in read.arguments}]
+        return all(nouns.intersection(singulars(read.phrase.subject)) for read in neighbours)
+
+    def _nearest_by_path(self, write: Route, fits: list[Fit]) -> list[Fit]:
+        """Go up the write's path until there is a read at it or just below it, and stop at an owner."""
+        paths = {name: route.segments for name, route in self._routes.items()}
+        requests = [fit for fit in fits if fit.read.name in paths]
+        for length in range(len(write.segments), -1, -1):
+            path = write.segments[:length]
+            is_owner = self._is_owner(path)
+            if is_owner and path != write.segments:
+                break
+            if at_path := [fit for fit in requests if paths[fit.read.name] == path]:
+                return at_path
+            below = [fit for fit in requests if paths[fit.read.name][:-1] == path]
+            if below and not is_owner:
+                return below
+        return [fit for fit in fits if fit.read.name not in paths]
+
+    def _is_owner(self, path: tuple[str, ...]) -> bool:
+        length = len(path)
+        below = [route.segments[length:] for route in self._routes.values() if route.segments[:length] == path]
+        collections = {rest[0] for rest in below if "{}" in rest[1:]}
+        return len(collections) >= _OWNED_COLLECTIONS_MIN
 
     def _may_be_related(self, write: str, read: str) -> bool:
         """The `id` of `/users/{id}` is not that of `/teams/{id}`."""
@@ -147,6 +193,11 @@ def _may_hide_object(wanted: Argument, fit: Fit) -> bool:
 def _shares_noun(fit: Fit) -> bool:
     about_write = {*singulars(fit.write.phrase.nouns), *fit.write.described}
     return not about_write.isdisjoint(object_nouns(fit.read.phrase.subject)[-1:])
+
+
+def _is_on_path(write: Route, read: Route) -> bool:
+    """Whether the read is at the write's path, or one segment above or below it."""
+    return read.segments in (write.segments, write.segments[:-1]) or read.segments[:-1] == write.segments
 
 
 def _shared_path(write: Route, read: Route) -> str:

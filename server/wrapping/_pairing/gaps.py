@@ -113,7 +113,7 @@ class Gaps:
         """The updates and deletions that are worth a question. A profile has already decided for its server."""
         if any(MARKER in table for table in self._tables.values()):
             return []
-        unshown = [name for name in self._open if self._may_replace(name)]
+        unshown = [name for name in self._open if self.may_replace(name)]
         shown = len(writes_with_preview(self._tables))
         return unshown if shown < _ENOUGH_SHOWN * (shown + len(unshown)) else []
 
@@ -124,7 +124,7 @@ class Gaps:
         has_verb = not (UPDATES | DELETES | MOVES | INSERTS).isdisjoint(words_of(" ".join([name, *actions])))
         return has_verb or method in ("PUT", "PATCH", "DELETE")
 
-    def _may_replace(self, name: str) -> bool:
+    def may_replace(self, name: str) -> bool:
         """Guarding a creation would only let a colleague's unrelated edit stop it."""
         if self._surely_replaces(name):
             return True

@@ -13,7 +13,7 @@ from server.intents._profile_arguments import pairs_of
 from server.intents._profiles import MARKER, has_guessed_pair
 from server.wrapping._pairing.arguments import Table
 from server.wrapping._pairing.changes import pair_changes
-from server.wrapping._pairing.fitting import fitting_reads
+from server.wrapping._pairing.fitting import Fitter, fitting_reads
 from server.wrapping._pairing.gaps import Gaps, is_open, own_preview_keys
 from server.wrapping._pairing.unoffered import tables_for_pairing
 
@@ -38,6 +38,9 @@ def hint_for(file_text: str, write: str, *, read_has_failed: bool) -> PreviewHin
     table = tables.get(write)
     if table is None or table["mode"] != "ask" or MARKER in table or own_preview_keys(table):
         return None
+    gaps = Gaps(tables)
+    if is_open(write, table) and not gaps.may_replace(write):  # setup does not ask about it either
+        return None
     if is_open(write, table):
         text = f"To get a preview for `{write}`, an operator can name the read that shows what it changes:"
     elif read_has_failed and has_guessed_pair(table):
@@ -45,27 +48,38 @@ def hint_for(file_text: str, write: str, *, read_has_failed: bool) -> PreviewHin
     else:
         return None
 
-    options, remarks = _options_and_remarks(tables, write)
+    options, remarks = _options_and_remarks(tables, gaps, write)
     command = shlex.join(["remit", "wrap", file["name"], *options])
     return PreviewHint(text, command, " ".join([*remarks, "This applies to later proposals."]))
 
 
-def _options_and_remarks(tables: dict[str, Table], write: str) -> tuple[list[str], list[str]]:
-    gaps = Gaps(tables)
+def _options_and_remarks(tables: dict[str, Table], gaps: Gaps, write: str) -> tuple[list[str], list[str]]:
     if off_read := gaps.off_reads.get(write):
         return ["--pair", f"{write}={off_read}"], [f"`{off_read}` stays off for agents."]
     if reads := fitting_reads(tables, write):
-        return ["--pair", f"{write}={reads[0]}"], _alternatives(reads)
+        if likely := Fitter(tables).likely_read(write):
+            return ["--pair", f"{write}={likely}"], _alternatives(reads, likely)
+        return ["--pair", f"{write}=READ"], [_open_choice(reads)]
 
     unmarked = {name: {**tables[name], "mode": "read"} for name in gaps.unmarked_reads}
     reads = fitting_reads(tables | unmarked, write)
     if not reads:
-        advice = "No read takes this call's arguments. Fill in a read, its argument, and the call's argument for that."
+        advice = "Remit found no read for this call. Fill in a read, its argument, and the call's argument for that."
         return ["--pair", f"{write}=READ(ARGUMENT=SOURCE)"], [advice]
-    caution = f"`{reads[0]}` then runs without approval, so check that it only reads."
     if _would_be_guessed(tables, write, reads[0]):  # such a pair can also give a diff and an undo
-        return ["--read", reads[0]], [caution]
-    return ["--read", reads[0], "--pair", f"{write}={reads[0]}"], [caution, *_alternatives(reads)]
+        return ["--read", reads[0]], [_caution(reads[0])]
+    if likely := Fitter(tables | unmarked).likely_read(write):
+        return ["--read", likely, "--pair", f"{write}={likely}"], [_caution(likely), *_alternatives(reads, likely)]
+    return ["--read", "READ", "--pair", f"{write}=READ"], [_open_choice(reads), _caution("READ")]
+
+
+def _caution(read: str) -> str:
+    return f"`{read}` then runs without approval, so check that it only reads."
+
+
+def _open_choice(reads: list[str]) -> str:
+    names = list_first([f"`{name}`" for name in reads], _READS_MAX)
+    return f"Replace READ with that read. The call's arguments fit {names}, which may show something else."
 
 
 def _would_be_guessed(tables: dict[str, Table], write: str, read: str) -> bool:
@@ -73,6 +87,6 @@ def _would_be_guessed(tables: dict[str, Table], write: str, read: str) -> bool:
     return change is not None and any(pair["action"] in ("update", "delete") for pair in pairs_of(change.added))
 
 
-def _alternatives(reads: list[str]) -> list[str]:
-    others = [f"`{name}`" for name in reads[1:]]
+def _alternatives(reads: list[str], chosen: str) -> list[str]:
+    others = [f"`{name}`" for name in reads if name != chosen]
     return [f"The call's arguments also fit {list_first(others, _READS_MAX)}."] if others else []

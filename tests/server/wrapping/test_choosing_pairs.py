@@ -222,6 +222,17 @@ def test_a_request_is_offered_only_the_reads_of_its_own_object():
     assert Fitter(routes).fit("reshuffle", "members").pair()["arguments"] == {"id": "${args.team}"}
 
 
+def test_a_request_is_offered_the_nearest_read_on_its_path_and_none_of_its_owner():
+    paths = {"repo": "", "topics": "/topics", "drop_avatar": "/avatar", "drop_topic": "/topics/${args.id}"}
+    paths |= {"issue": "/issues/${args.id}", "hook": "/hooks/${args.id}"}
+    reads = ["repo repo", "topics repo", "issue repo id", "hook repo id"]
+    routes = file_tables(reads, ["drop_avatar repo", "drop_topic repo id"])
+    for name, route in routes.items():
+        method = "GET" if route["mode"] == "read" else "DELETE"
+        route["request"] = f"{method} /repos/${{args.repo}}{paths[name]}"
+    assert (fitting_reads(routes, "drop_topic"), fitting_reads(routes, "drop_avatar")) == (["topics"], [])
+
+
 async def test_rules_and_waiting_commands_are_named_before_a_pair_outdates_them(desk, editor, answer):
     editor.answer_with("Dear Ann")
     await desk.wrapped("notes", command=editor.command)

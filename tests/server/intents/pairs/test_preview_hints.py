@@ -14,6 +14,7 @@ from tests.server.wrapping.console import operating
 from tests.server.wrapping.profiled import approved, serving
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import terminal_page
+from tests.support.wrapping.pairing import table
 
 pytestmark = pytest.mark.slow
 ARGUMENTS = {"filename": "a.docx", "which": 0}
@@ -74,3 +75,26 @@ async def test_the_hint_does_not_replace_a_pair_that_remit_would_find(desk, offi
         del file["tools"]["write_note"][key]
     hint = hint_for(tomlkit.dumps(file), "write_note", read_has_failed=False)
     assert hint.command == "remit wrap office --read read_note"
+
+
+def hint_among(reads, write):
+    tables = [table("ask", write), *(table("read", each) for each in reads)]
+    file = {"name": "dns", "tools": {each["tool"]: each | {"description": ""} for each in tables}}
+    return hint_for(tomlkit.dumps(file), tables[0]["tool"], read_has_failed=False)
+
+
+def test_a_creation_gets_no_hint():
+    assert hint_among(["get_stats server_id"], "create_zone server_id name") is None
+
+
+@pytest.mark.parametrize(
+    ("reads", "chosen"),
+    [
+        (["get_stats server_id"], "READ"),
+        (["get_config server_id", "get_server server_id"], "READ"),
+        (["get_server server_id", "get_zone server_id zone_id"], "READ"),
+        (["get_stats server_id", "get_cache_size server_id"], "get_cache_size"),
+    ],
+)
+def test_a_read_that_only_shares_the_owner_is_not_put_into_the_command(reads, chosen):
+    assert hint_among(reads, "clear_cache server_id domain").command == f"remit wrap dns --pair clear_cache={chosen}"
