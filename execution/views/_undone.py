@@ -93,8 +93,11 @@ def _left_nothing_to_undo(conn: Connection, root: Command, catalog: Catalog) -> 
     support = catalog.intents[definition.intent].undo if definition else None
     if support and support.outlook(parse_params(root.params)["plan"], {}).kind == Reversibility.STAYS:
         return True
-    if was_already_there(registry.load_saga(conn, root.command_id)):
+    saga = registry.load_saga(conn, root.command_id)
+    if was_already_there(saga):
         return True
+    if is_only_accepted(saga):  # its readings are equal because the second one came too early
+        return False
     saved = load_saved_values(conn, root.command_id)
     before, after = from_document(saved.before), from_document(saved.after)
     return bool(before and after and is_same_state(before, after))

@@ -134,7 +134,9 @@ class UndoBinding(BoundIntent):
         if not verdict.is_unchanged:
             detail = verdict.detail or check.message
             self._report_edit(ctx, verdict.expected)
-            return (CheckFinding(code=CHANGED_SINCE, where=earlier.params["object_id"], detail=detail),)
+            where = earlier.params["object_id"]
+            is_final = verdict.code != check.name  # the check's own code is final without this
+            return (CheckFinding(code=verdict.code, where=where, detail=detail, is_final=is_final),)
         shown = self._describe_change(ctx, verdict.expected)
         if context.params["arguments"].get("note"):
             self._note_requests(ctx)

@@ -27,7 +27,7 @@ from execution.core._calls.attachments import full_receipt, is_erased, unsealed_
 from execution.core._calls.batches import has_left_some_for_later, has_stopped_early, runs_in_batches
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.existing import steps_found_existing, was_already_there
-from execution.core._calls.readings import from_document, is_same_state
+from execution.core._calls.readings import Readings, from_document, is_same_state
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import has_tool_error
 from execution.core._calls.undo import (
@@ -38,6 +38,7 @@ from execution.core._calls.undo import (
     NOTHING_TO_UNDO,
     ORIGINAL_DIGEST,
     SAVED_DAYS,
+    STILL_PENDING,
     UNDOES,
     undo_object_id,
 )
@@ -192,6 +193,7 @@ def undo_entry(entry: CatalogEntry, name: str, binding: BoundIntent, *, is_erasa
     limits = {"approval_ttl_s": entry.definition.approval_ttl_s, "deadline_s": entry.definition.deadline_s}
     own: dict[str, Any] = {"name": f"{entry.definition.name}.UNDO", "intent": name, **limits}
     messages = {check.name: check.message for check in binding.intent.checks}
+    messages[NOT_YET] = STILL_PENDING
     return CatalogEntry(
         name=name,
         operation=entry.operation,
@@ -393,8 +395,6 @@ def require_success(saga: SagaState) -> None:
         raise undo_refusal("The command did not succeed, so there is nothing to undo.", NOTHING_TO_UNDO)
     if has_tool_error(saga):
         raise undo_refusal("The tool returned an error, so Remit does not know what it changed.")
-    if is_only_accepted(saga):
-        raise undo_refusal("The server only accepted the call, and Remit has not seen what it changed.")
     if is_erased(saga):
         raise undo_refusal("The command's arguments were erased or archived.")
 
@@ -413,14 +413,8 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
             raise undo_refusal(
                 "Remit could not read the object after the write, so it cannot tell if it has changed since."
             )
-        if isinstance(binding.inverse, InverseOfObjects) and (obstacle := binding.inverse.obstacle(before, after)):
-            raise undo_refusal(obstacle)
-        if binding.inverse and is_same_state(before, after):
-            if isinstance(binding.inverse, InverseOfObjects) and binding.inverse.reads_created_objects:
-                raise undo_refusal(
-                    "Remit did not find the new object after the write, so it cannot check it for changes."
-                )
-            raise undo_refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
+        if not is_only_accepted(saga):  # otherwise `after` was read too early, and the undo's check reads again
+            _require_reversible_change(binding, before, after)
     if binding.inverse is None:
         return InversePlan()
     args = planning.frozen_arguments(binding.original.intent, unsealed_plan(saga)["arguments"])
@@ -432,6 +426,15 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
     if warning := _warning_of_final_call(saga):
         raise undo_refusal(f"Its approver was told that it cannot be undone. {warning}")
     return plan
+
+
+def _require_reversible_change(binding: UndoBinding, before: Readings, after: Readings) -> None:
+    if isinstance(binding.inverse, InverseOfObjects) and (obstacle := binding.inverse.obstacle(before, after)):
+        raise undo_refusal(obstacle)
+    if binding.inverse and is_same_state(before, after):
+        if isinstance(binding.inverse, InverseOfObjects) and binding.inverse.reads_created_objects:
+            raise undo_refusal("Remit did not find the new object after the write, so it cannot check it for changes.")
+        raise undo_refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
 
 
 def _warning_of_final_call(saga: SagaState) -> str:

@@ -13,8 +13,9 @@ from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
 from execution.core._calls.attachments import full_receipt, unsealed_plan
 from execution.core._calls.objects import is_title_hash, stored_objects
+from execution.core._calls.read_back import NOT_SHOWN_YET
 from execution.core._calls.readings import CURRENT, Reading, Readings, from_document, is_same_state
-from execution.core._calls.undo import CHANGED_SINCE
+from execution.core._calls.undo import CHANGED_SINCE, NOT_YET, STILL_PENDING
 from execution.core._plans.groups import link_of, progress_of
 from execution.core._plans.undo_projection import CallReadings, UndoProjection, is_absent
 from execution.core._root_context import root_context
@@ -50,13 +51,14 @@ class InverseOfObjects(Inverse, Protocol):
 class Verdict:
     """`expected` has the readings that the undo will find, if they are known. `is_certain` is false for a guess.
 
-    `detail` says what has changed, if that is not the object itself.
+    `detail` says what has changed, if that is not the object itself. `code` is that of a refusal.
     """
 
     is_unchanged: bool
     expected: Readings | None = None
     is_certain: bool = True
     detail: str = ""
+    code: str = CHANGED_SINCE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,6 +77,8 @@ class UndoGuard:
         root, call = await journal.read(self._load)
         if self.watch is None and await journal.read(partial(_was_replaced, root, projection)):
             return Verdict(is_unchanged=False)
+        if self.watch is not None and any(NOT_SHOWN_YET in each.data for each in self.context.receipts.values()):
+            return await self._check_late_write(self.watch, call, projection)
         if isinstance(self.inverse, InverseOfObjects) and (obstacle := self.inverse.obstacle(call.before, call.after)):
             return Verdict(is_unchanged=False, detail=obstacle)
         now = await self._read(self.context)
@@ -96,6 +100,26 @@ class UndoGuard:
             return Verdict(is_unchanged=False, detail=f"The folder {folder} no longer exists. Create it again first.")
         projection.undone.append(replace(call, before=decrypted(self.ports, call.command_id, call.before)))
         return verdict
+
+    async def _check_late_write(self, watch: Watch, call: CallReadings, projection: UndoProjection) -> Verdict:
+        """The reading after HTTP 202 came too early, so the objects are compared with what was approved."""
+        from execution.api._undo.accepted import late_write_obstacle  # only workers need it
+
+        ctx = await self.original.context(CHANGED_SINCE, self.ports, self.context)
+        call = replace(call, before=decrypted(self.ports, call.command_id, call.before))
+        now = await watch.read(ctx)
+        obstacle = late_write_obstacle(watch, ctx, call.before, now)
+        if not obstacle and isinstance(self.inverse, InverseOfObjects):
+            obstacle = self.inverse.obstacle(call.before, now)
+        if not obstacle:
+            projection.undone.append(replace(call, after=now))
+            return Verdict(is_unchanged=True, expected=now)
+        if any(later.system == call.system and later.identifiers & call.identifiers for later in projection.undone):
+            # This is only a preview. The check runs again once the later calls are undone.
+            projection.undone.append(call)
+            return Verdict(is_unchanged=True, is_certain=False)
+        code = NOT_YET if obstacle == STILL_PENDING else CHANGED_SINCE
+        return Verdict(is_unchanged=False, detail=obstacle, code=code)
 
     async def state(self) -> str | CannotTell:
         """Return a digest of the objects' present state, or `AS_LEFT`. Raises Unprepared."""

@@ -15,6 +15,10 @@ HIDES_POST: Final = "hides_post"
 CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
 NOT_UNDOABLE: Final = ErrorCode.NOT_UNDOABLE
 NOTHING_TO_UNDO: Final = ErrorCode.NOTHING_TO_UNDO
+STILL_PENDING: Final = (
+    "The server accepted the call, but its read still shows the earlier values. "
+    "Propose the undo again once the server has made the change."
+)
 NOT_YET: Final = ErrorCode.NOT_UNDOABLE_YET
 ALREADY_UNDONE: Final = ErrorCode.ALREADY_UNDONE
 UNDER_WAY: Final = ErrorCode.UNDO_UNDER_WAY

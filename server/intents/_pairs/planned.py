@@ -51,7 +51,7 @@ def after_earlier_calls(state: ObjectState, place: str) -> EarlierCalls:
             before |= written
             loose |= written.keys() if isinstance(state.item, dict) else labels
             loose |= state.declared_values.keys()  # such as a version
-            if _renames(earlier):
+            if renames(earlier):
                 loose.add(NAME_LABEL)
     is_whole = state.is_deletion or state.call.terms.is_whole
     if is_whole and (has_other_calls or same_object):
@@ -62,7 +62,7 @@ def after_earlier_calls(state: ObjectState, place: str) -> EarlierCalls:
     return EarlierCalls(before, has_other_calls or bool(loose), loose)
 
 
-def _renames(state: ObjectState) -> bool:
+def renames(state: ObjectState) -> bool:
     """Whether the call changes the text from which the object's name on the page was taken."""
     replaced = (each.stored for each in state.compared if isinstance(each.stored, str) and not each.shows_sent)
     return any(" ".join(text.split())[:_NAME_START_CHARS] in state.name for text in replaced)

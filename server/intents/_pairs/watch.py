@@ -17,6 +17,7 @@ from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, 
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall, as_declared_type, paired_call
+from server.intents._pairs.late_writes import shows_only_write
 from server.intents._pairs.raw_responses import whole_response
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.responses import NotShown, ReadFailed, find_object
@@ -167,6 +168,10 @@ class PairWatch:
     def shows_write(self, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
         read_back = self.read_back(ctx, before, after)
         return read_back is not None and read_back.shows_write
+
+    def shows_only_write(self, ctx: DeclaredContext, before: Readings, now: Readings) -> bool:
+        read_back = self.read_back(ctx, before, now)
+        return read_back is not None and shows_only_write(read_back)
 
     def differences(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Mapping[str, str]:
         read_back = self.read_back(ctx, before, after)

@@ -47,6 +47,10 @@ class Zone:
     def replaces_on_put(self, api):
         api.routes["PUT /zones/1"] = lambda request: self._write(json.loads(request.body))
 
+    def catch_up(self):
+        self._stale = []
+        self.stale_reads = 0
+
     def _read(self, request):
         shown = self._stale.pop() if self._stale else self.stored
         return (404, {}) if shown is None else (200, shown)

@@ -5,9 +5,10 @@ import json
 import pytest
 
 from execution.api import _watched_calls
+from execution.core._calls.undo import NOT_YET
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import plan, serving, undo
+from tests.server.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.one_resource import CURRENT, PAIR, PATH, Zone, edit, wrap_zone
 
 pytestmark = pytest.mark.slow
@@ -47,7 +48,8 @@ async def test_a_write_that_the_read_does_not_show_in_time_is_accepted(desk, api
         done = await agent.run(*edit(ttl=30))
         assert (is_only_accepted(done), done["verified"]) == (True, False), done
         refused = await undo(agent, done)
-        assert (refused["code"], "accepted" in json.dumps(refused)) == ("not_undoable", True)
+        assert (refused["error_code"], "accepted" in json.dumps(refused)) == (NOT_YET, True), refused
+        assert ("was changed" in json.dumps(refused), len(api.sent("PATCH /zones/1"))) == (False, 1), refused
         planned = await plan(agent, "Shorten", [edit(ttl=10)])
         assert (is_only_accepted(planned), planned["verified"]) == (True, False), planned
 
@@ -90,3 +92,58 @@ async def test_a_read_that_lags_behind_a_removal_is_not_taken_for_a_merge(desk, 
     async with serving(desk) as agent:
         done = await agent.run(*edit(words=["a"]))
     assert (done["verified"], "kept the members" in done["say_to_user"]) == (True, False), done
+
+
+@pytest.mark.parametrize("keys", READS.values(), ids=READS)
+async def test_a_late_write_is_undone_only_while_the_read_shows_exactly_that_write(desk, api, no_pauses, keys):
+    original = {"id": 1, "ttl": 60, "sizes": {"one": 5}}
+    zone = Zone(api, original, stale_reads=NEVER_IN_TIME)
+    await wrap_zone(desk, api, **keys)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(ttl=30, sizes={"one": 4}))
+        assert (await undo(agent, done))["state"] == "FAILED"
+        zone.catch_up()
+        written = zone.stored
+        for theirs in ({"ttl": 45}, {"ttl": 60}, {"sizes": {"one": 4, "two": 9}}):
+            waiting = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+            assert waiting["state"] == "AWAITING_APPROVAL", waiting
+            zone.stored = written | theirs
+            assert (await approved(agent, waiting))["state"] == "FAILED", theirs
+            zone.stored = written
+        assert (await undo(agent, done))["verified"]
+    assert (zone.stored, len(api.sent("PATCH /zones/1"))) == (original, 2)
+
+
+@pytest.mark.parametrize(("method", "theirs"), [("PATCH", {"name": "Other"}), ("PUT", {"owner": "Bob"})])
+async def test_the_undo_of_a_late_write_guards_the_name_and_omitted_fields(desk, api, no_pauses, method, theirs):
+    zone = Zone(api, {"id": 1, "name": "Shop", "ttl": 60, "owner": "Ann"}, stale_reads=NEVER_IN_TIME)
+    await wrap_zone(desk, api, method, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(ttl=30))
+        zone.catch_up()
+        zone.stored |= theirs
+        assert (await undo(agent, done))["state"] == "FAILED"
+    assert len(api.sent(f"{method} /zones/1")) == 1
+
+
+async def test_a_plan_of_late_writes_is_undone(desk, api, no_pauses):
+    original = {"id": 1, "ttl": 60, "kind": "native"}
+    zone = Zone(api, original, stale_reads=4)
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await plan(agent, "Shorten", [edit(ttl=30), edit(ttl=10), edit(kind="primary")])
+        assert is_only_accepted(done), done
+        zone.catch_up()
+        undone = await undo(agent, done)
+    assert zone.stored == original, undone
+
+
+async def test_a_plan_is_not_called_undone_while_its_late_write_stands(desk, api, no_pauses):
+    zone = Zone(api, {"id": 1, "ttl": 60, "kind": "native"}, stale_reads=4)
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await plan(agent, "Shorten", [edit(ttl=30), edit(kind="primary")])
+        zone.catch_up()
+        assert (await undo(agent, done["untrusted"]["results"]["call_2"]))["verified"]
+        status = await agent.send("query_command_status", {"command_id": done["command_id"]})
+    assert (zone.stored["ttl"], status.get("undone_by")) == (30, None), status
