@@ -10,7 +10,7 @@ from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.media import Block, split_media
-from execution.core._calls.read_back import was_accepted
+from execution.core._calls.read_back import NOT_PREDICTED, was_accepted
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR, has_tool_error, wrapped_tool_name
 from execution.core.command import SagaState
 from execution.core.states import State
@@ -37,15 +37,21 @@ def with_tool_result(view: CommandView, saga: SagaState) -> CommandView:
     tool = wrapped_tool_name(saga.root.command_type)
     returned = any("output" in result for result in view.results.values())
     is_unverified = bool(tool) and view.done and view.ending == "completed" and view.verified is False
+    if is_unverified and NOT_PREDICTED in notices_of(saga):  # that notice already says that nothing was checked
+        advice = ["See the tool's answer."] if returned else []
+        return view.with_outcome(_outcome(saga), *advice)
     if is_unverified and returned:
         limit = "could not verify all of" if notices_of(saga) else "has not checked"
-        outcome = ACCEPTED if any(map(was_accepted, step_fields(saga))) else "ran"
-        return view.with_outcome(outcome, f"Remit {limit} the outcome, so see the tool's answer.")
+        return view.with_outcome(_outcome(saga), f"Remit {limit} the outcome, so see the tool's answer.")
     if is_unverified and notices_of(saga):  # its response was lost, and a read has shown a part of the write
         return view.with_outcome("ran", "Remit could not verify all of the outcome.")
     if view.state == TOOL_ERROR and (cause := _unsupported_request(view)):
         return replace(view.with_notes(cause), next_action="stop")
     return view
+
+
+def _outcome(saga: SagaState) -> str:
+    return ACCEPTED if any(map(was_accepted, step_fields(saga))) else "ran"
 
 
 def with_tool_error(view: CommandView, saga: SagaState) -> CommandView:

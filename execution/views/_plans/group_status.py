@@ -31,6 +31,7 @@ from execution.proposal import CallView, CommandView, GroupView, StatusMessage
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text._phrases import OffPage, join_phrases, with_review_hint
+from execution.text._plurals import plural
 from execution.views._change_lists import plan_sum
 from execution.views._connector_status import is_connector_call
 from execution.views._plans.groups import CallState, load_group
@@ -168,13 +169,21 @@ def _with_notices(
     conn: Connection, view: CommandView, group: GroupView, standing: Mapping[int, SagaState]
 ) -> CommandView:
     """Add what the calls that stand, and the undos of the others, have said about their outcome."""
-    notices = []
+    positions: dict[tuple[str, str], list[int]] = {}
     for call in group.calls:
         if call.position in standing:
-            notices += [f"Call {call.position}: {text}" for text in notices_of(standing[call.position])]
+            subject = "Call"
+            saga = standing[call.position]
         elif call.state == CallState.UNDONE and call.undo_command_id:
-            undo = registry.load_saga(conn, call.undo_command_id)
-            notices += [f"Undo of call {call.position}: {text}" for text in notices_of(undo)]
+            subject = "Undo of call"
+            saga = registry.load_saga(conn, call.undo_command_id)
+        else:
+            continue
+        for text in dict.fromkeys(notices_of(saga)):
+            positions.setdefault((subject, text), []).append(call.position)
+    notices = [
+        f"{plural(subject, len(calls))} {_ranges(calls)}: {text}" for (subject, text), calls in positions.items()
+    ]
     if len(notices) > _NOTICES_MAX:
         notices[_NOTICES_MAX:] = ["The statuses of the other calls say more."]
     return view.with_failures(*notices)

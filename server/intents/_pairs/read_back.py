@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any, Final
+from typing import Any
 
 from execution.api._deleted_copy import deleted_copy
 from execution.api.redaction import mask_secrets, secrets_of
@@ -12,6 +12,7 @@ from execution.core._calls.read_back import (
     ALSO_LOST,
     DIFFERS,
     LOST_VALUES,
+    NOT_PREDICTED,
     NOTICE,
     READ_BACK,
     REMARK,
@@ -30,8 +31,6 @@ from server.intents.declared._fields.references import is_empty
 from server.intents.declared._renames import RENAMED
 from server.intents.declared._stored_values import is_withheld, stored_text
 from server.intents.declared.operations import DeclaredContext
-
-_NOT_PREDICTED: Final = "Remit could not predict the result of this call, so it could not check it."
 
 
 @dataclass(frozen=True)
@@ -109,7 +108,7 @@ class ReadBack:
 
     def _about_written_fields(self, now: ObjectState, ctx: DeclaredContext) -> dict[str, str]:
         if self.call.pair.raw:
-            return {NOTICE: _NOT_PREDICTED}
+            return {NOTICE: NOT_PREDICTED}
         merged = self._merged(now)
         differing = [each for each in now.compared if not (each.shows_sent or each.label in merged)]
         stored = {each.label: each.before for each in differing if not is_withheld(each.label, each.sent, each.stored)}
@@ -123,7 +122,7 @@ class ReadBack:
         if unchecked := [*now.unchecked, *(each.label for each in differing)]:
             return {NOTICE: f"Remit could not read back {listed(unchecked)}."}
         if now.is_part:
-            return {NOTICE: _NOT_PREDICTED}
+            return {NOTICE: NOT_PREDICTED}
         return {}
 
     def _vanished(self) -> list[str]:
@@ -190,7 +189,7 @@ class ReadBack:
         assert self.earlier is not None
         if self.earlier.is_part:  # its page showed no result, so a removal may be what was asked for
             if effects.lost:
-                found.setdefault(NOTICE, _NOT_PREDICTED)
+                found.setdefault(NOTICE, NOT_PREDICTED)
             if effects.changed == [WHOLE] or (effects.changed and self.call.is_read_private):
                 found[REMARK] = f"After the call, the {self.call.pair.noun} had changed."
             elif effects.changed:
