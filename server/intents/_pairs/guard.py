@@ -13,6 +13,7 @@ from execution.core._calls.readings import Reading
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.table import PairTable
 from server.intents._pairs.terms import Terms
+from server.intents._pairs.tokens import GENERATED, without_tokens
 from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import ID_KEYS, plain_name, values_at
 from server.intents.declared._fields.steady import steady, without_relative_times
@@ -36,6 +37,7 @@ _TOKEN_LINE: Final = re.compile(rf"(?m)^([-* (\[]{{0,4}}\w[\w -]{{0,30}}\*{{0,2}
 
 def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
     """Return an object's values by labels such as `fields.summary`."""
+    item = without_tokens(item, terms.unguarded_words)
     is_all_content = bool(pair.item) and not values_at(item, ID_KEYS)  # a declared bare value, such as a Redis hash
     if is_all_content:
         members = item if isinstance(item, dict) else {WHOLE: item}
@@ -170,7 +172,7 @@ def _is_token(value: Any) -> bool:
         return True
     if not isinstance(value, str) or not _TOKEN.fullmatch(value):
         return False
-    return re.search(r"\d|[a-f]{6}|[a-z][A-Z].*[a-z][A-Z]", value) is not None
+    return GENERATED.search(value) is not None
 
 
 def _is_measure(value: Any) -> bool:

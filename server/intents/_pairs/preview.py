@@ -208,6 +208,7 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
         caution="; ".join(wording.cautions(state, earlier)),
     )
     notes = (*wording.notes(state, earlier), *unsent_notes(state, earlier.before, secrets_of(ctx.settings)))
+    notes += tuple(wording.token_notes(state, secrets_of(ctx.settings)))
     changes = ChangeList((change,), is_complete=page is None, notes=notes)
     is_saved = not for_journal(reading, secrets_of(ctx.settings)).missing
     preview = replace(

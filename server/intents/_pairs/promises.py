@@ -12,6 +12,7 @@ from server.intents._pairs.guard import WHOLE, changed_labels, self_changing, wh
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.surroundings import location_labels, varying_labels
 from server.intents._pairs.terms import UNGUARDED_MAX, Terms
+from server.intents._pairs.tokens import differing_tokens
 from server.intents.declared.operations import DeclaredContext
 
 
@@ -36,7 +37,27 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
                 unguarded.add(label)
     if len(unguarded) > UNGUARDED_MAX:
         return terms
-    return replace(terms, unguarded=tuple(sorted(unguarded - {WHOLE})), is_waived=bool(waived))
+    terms = replace(terms, unguarded=tuple(sorted(unguarded - {WHOLE})), is_waived=bool(waived))
+    if pair.raw and second is not None:
+        return replace(terms, unguarded_words=_varying_tokens(state, second, terms))
+    return terms
+
+
+def _varying_tokens(first: ObjectState, second: ObjectState, terms: Terms) -> tuple[str, ...]:
+    """If the readings differ in more than tokens, someone has made an edit between them, and all stay guarded."""
+
+    def are_equal_without(addresses: set[str]) -> bool:
+        pair = first.call.pair
+        relaxed = replace(terms, unguarded_words=tuple(addresses))
+        return whole_values(pair, first.item, relaxed) == whole_values(pair, second.item, relaxed)
+
+    if are_equal_without(set()):
+        return ()
+    differing = set(differing_tokens(first.item, second.item))
+    if len(differing) > UNGUARDED_MAX or not are_equal_without(differing):
+        return ()
+    # Some may be in fields that are not guarded anyway.
+    return tuple(each for each in sorted(differing) if not are_equal_without(differing - {each}))
 
 
 def _location(state: ObjectState, varying: set[str], ctx: DeclaredContext) -> tuple[str, ...]:

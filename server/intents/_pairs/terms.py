@@ -21,6 +21,7 @@ class Terms:
     is_part: the arguments say where in a text the content goes. None until there is a page.
     unguarded: the paths of values that may change, such as `stats.polled_at`.
     is_waived: the approver has asked to leave some of those out.
+    unguarded_words: the addresses of the request IDs and timings in the sentences of a raw response.
     location: the labels of the values beside the object that say where it is, such as `tag`.
     identity: the digest of those values and the object's lasting IDs, or empty if it has neither.
     list_length: how many members the list had in which the object was found.
@@ -35,6 +36,7 @@ class Terms:
     is_part: bool | None = None
     unguarded: tuple[str, ...] = ()
     is_waived: bool = False
+    unguarded_words: tuple[str, ...] = ()
     location: tuple[str, ...] = ()
     identity: str = ""
     list_length: int = 0
@@ -56,6 +58,7 @@ class Terms:
         values = dict(document)
         values["unguarded"] = tuple(document["unguarded"])
         values["location"] = tuple(document.get("location", ()))
+        values["unguarded_words"] = tuple(document.get("unguarded_words", ()))
         return Terms(**values, digests=digests)
 
     def to_document(self) -> dict[str, Any]:
@@ -64,6 +67,9 @@ class Terms:
         document["location"] = list(self.location)
         if not self.location:  # release 0.9.0 signed its terms without this key
             del document["location"]
+        document["unguarded_words"] = list(self.unguarded_words)
+        if not self.unguarded_words:
+            del document["unguarded_words"]
         if not self.has_declared_undo:
             del document["has_declared_undo"]
         del document["is_former"]

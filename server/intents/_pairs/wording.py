@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
+from execution.api.redaction import mask_secrets
 from execution.text._lost_text import describe_loss
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.planned import EarlierCalls
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.terms import UNGUARDED_MAX
+from server.intents._pairs.tokens import tokens_in
 from server.intents._pairs.unsent import only_named
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.members import omissions
@@ -110,6 +112,20 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
     if earlier.loose:
         names = listed(sorted(earlier.loose))
         yield f"Earlier calls of the plan may change {names}. Remit looks for others' edits there when the plan starts."
+
+
+def token_notes(state: ObjectState, secrets: Collection[str]) -> Iterator[str]:
+    """Say where the unguarded tokens are. They are not quoted, because a later preview must say the same."""
+    addresses = state.call.terms.unguarded_words
+    if not addresses:
+        return
+    places = []
+    for token in tokens_in(state.item):
+        if token.address in addresses:
+            # A part of a secret would not be recognized once it is quoted alone.
+            can_quote = token.lead and token.lead in mask_secrets(token.word.string, secrets)
+            places.append(f"the value after {listed([token.lead])}" if can_quote else "a number or ID in the text")
+    yield f"Remit does not guard {' or '.join(places)}, which changed between two of its reads."
 
 
 def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
