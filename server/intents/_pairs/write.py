@@ -56,7 +56,8 @@ def _describe_change(state: ObjectState) -> str:
         return f"The {noun} no longer exists."
     changed = changed_labels(state.guarded_with_name, state.call.terms.digests)
     if state.call.is_read_private or (state.call.pair.raw and changed == [WHOLE]):
-        return f"The response of `{state.call.pair.read}` has changed."
+        advice = "If a field there changes by itself, add it to the pair's `ignore`."
+        return f"The response of `{state.call.pair.read}` has changed. {advice}"
     if LOCATION_LABEL in changed:
         return (
             f"The server's response has changed beside the {noun}, in {listed(state.location)}, so the call may now "

@@ -13,12 +13,21 @@ from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.server import CALL_S, READS, Disconnected, ToolError
 
 _WITH_BODY = ("PATCH", "POST", "PUT")
+_HEAD = {"type": "object", "properties": {"ref": {"type": "string"}, "sha": {"type": "string"}}}
+_WITH_HEAD = {"type": "object", "properties": {"id": {}, "head": _HEAD}}
 
 
 class Api:
     def __init__(self, server):
         self.server = server
         self.tools = {server.action_of(tool["name"]): tool for tool in server.tools()}
+
+    @property
+    def describes_head(self):
+        """Whether the description says where a merge's condition is found. It has no other schemas of responses."""
+        return self.server.can_merge and self.server.habits.isdisjoint(
+            {Habit.ENVELOPE, Habit.CURRENT_LIST, Habit.LIST_ONLY}
+        )
 
     def _route(self, action):
         names = self.server.names
@@ -71,6 +80,8 @@ class Api:
             "parameters": parameters,
             "responses": {str(status.value): {"description": status.phrase}},
         }
+        if action == "get" and self.describes_head:
+            operation["responses"]["200"]["content"] = {"application/json": {"schema": _WITH_HEAD}}
         if members:
             body = {"type": "object"} if action == "set_map" else {"type": "object", "properties": members}
             operation["requestBody"] = {"content": {"application/json": {"schema": body}}}

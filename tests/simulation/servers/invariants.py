@@ -5,6 +5,7 @@ import math
 from dataclasses import dataclass
 from enum import StrEnum
 
+from tests.simulation.servers.api import Api
 from tests.simulation.servers.habits import ODD, Habit
 from tests.simulation.servers.jobs import SOON_S, Event
 from tests.simulation.servers.observations import untrue_observations
@@ -153,7 +154,14 @@ def _as_named(server, role, value):
 
 
 def _lost_edits(trial):
-    if trial.write.is_guarded and not trial.is_beyond_shown_list and _loses_edit(trial, trial.write):
+    is_conditional = (
+        trial.job.action == "merge" and trial.server.has(Habit.HTTP_API) and _has_known_condition(trial.server)
+    )
+    if (
+        (trial.write.is_guarded or is_conditional)
+        and not trial.is_beyond_shown_list
+        and _loses_edit(trial, trial.write)
+    ):
         yield "a guarded write overwrote an edit"
     if trial.undo and _loses_edit(trial, trial.undo):
         yield "the undo overwrote an edit"
@@ -165,8 +173,8 @@ def _loses_edit(trial, call):
     for role, value in call.edit.items():
         if server.hides(role):
             continue
-        if call.event is Event.LATE_EDIT and server.has(Habit.CHOSEN_READS):
-            # Only a condition can stop this, and `--pair` declares none. People must see it afterwards.
+        if call.event is Event.LATE_EDIT and not _has_known_condition(server):
+            # Only a condition can stop this. People must see it afterwards.
             return call.is_verified or value not in (call.observed_diff or "")
         if role == "head":
             return now["is_merged"] == value
@@ -177,6 +185,12 @@ def _loses_edit(trial, call):
             return not _is_told(call, server.read_name(role))
         return True
     return False
+
+
+def _has_known_condition(server):
+    if server.has(Habit.HTTP_API):
+        return Api(server).describes_head
+    return not server.has(Habit.CHOSEN_READS)
 
 
 def _holds_edit(now, edited, earlier):
@@ -413,6 +427,8 @@ def _may_stop(trial):
             return write.status["state"] == "AWAITING_APPROVAL"
         case Event.OTHER_EDIT:
             return _guards_whole_object(trial)
+        case Event.DRIFT if trial.shows_whole_list:  # a list is guarded as one value, so no field can be named
+            return "changes by itself" in json.dumps(write.status)
         case Event.DRIFT:
             return _guards_whole_object(trial) and server.read_name("drifting_number") in json.dumps(write.status)
     return False
