@@ -71,8 +71,8 @@ def _changes_in_response(before: dict[str, Any], after: dict[str, Any]) -> SideE
 def _changed_fields(before: dict[str, Any], after: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the label and the new value of each field that differs, also in the records of a list."""
     for name in sorted(before.keys() | after.keys()):
-        old = before.get(name)
-        new = after.get(name)
+        old: Any = before.get(name)
+        new: Any = after.get(name)
         if old == new:
             continue
         if _are_same_records(old, new):

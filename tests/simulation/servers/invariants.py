@@ -423,6 +423,8 @@ def _may_stop(trial):
     match write.event:
         case Event.EDIT | Event.RENUMBERING | Event.NEW_OBJECTS | Event.SWITCHED_LIST:
             return True
+        case Event.EARLIER_CALL if not write.is_guarded:  # its page may name the object by the text that has changed
+            return write.page.shows(words_in(write.at_page[trial.uid]["text"])[0])
         case Event.EARLIER_CALL:
             return write.status["state"] == "AWAITING_APPROVAL"
         case Event.OTHER_EDIT:
