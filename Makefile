@@ -85,7 +85,7 @@ test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the databas
 test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a running Remit (needs `make services`)
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py
 
-test-jobs: $(VENV)/.dev ## run everyday jobs on five systems from PyPI and npm (needs Taskwarrior, Node.js and Python 3.12)
+test-jobs: $(VENV)/.dev ## run everyday jobs on eight systems from PyPI and npm (needs Taskwarrior, Node.js and Python 3.12)
 	$(BIN)/python -m pytest -s -o faulthandler_timeout=3600 $(TESTS) tests/soak/other_systems/survey.py
 
 test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python under Wine (root, needs `make services`)

@@ -66,7 +66,8 @@ class Results:
 def run_jobs(desk, tmp_path, monkeypatch):
     async def run(start, terminal=None):
         only = os.environ.get("TEST_JOBS")
-        is_quick = os.environ.get("TEST_JOBS_QUICK") == "1"
+        is_baseline = start in ANSWERS and terminal is None
+        is_quick = is_baseline or os.environ.get("TEST_JOBS_QUICK") == "1"
         folder = tmp_path / "system"
         folder.mkdir()
         record = tmp_path / "record.txt"
