@@ -200,12 +200,11 @@ class PreviewData:
         """Return a copy with the fields that `other` has."""
         return PreviewData.of(self.stored() | other.stored())
 
-    def with_warning(self, warning: str, kind: WarningKind | None = None) -> PreviewData:
+    def with_warning(self, warning: str, kind: WarningKind) -> PreviewData:
         """Return a copy with the warning after those that it has. An empty text adds nothing."""
         if not warning:
             return self
         text = f"{self.warning} {warning}" if self.warning else warning
-        kind = kind or WarningKind.from_wording(warning)
         most_serious = WarningKind.LOSS if self.warns_of_loss else kind
         return replace(self, warning=text, warning_kind=most_serious.value)
 
