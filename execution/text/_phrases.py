@@ -27,12 +27,16 @@ class Timestamp(str):
     """A time as `format_timestamp` or `format_in_zone` writes it."""
 
 
+class OptionName(str):
+    """An option of the command line, such as `--until`, for which the console's forms have a field."""
+
+
 class OffPage(str):
     """Words that a page leaves out, such as the terminal command that shows what the page already shows."""
 
 
 class Quotation(str):
-    """A user's own words, such as a title. An ID in them is not one that Remit has named."""
+    """A user's own words, such as a title. An ID or an option in them is not one that Remit has named."""
 
 
 def parts_of(text: str) -> tuple[str, ...]:

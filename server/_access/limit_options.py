@@ -9,6 +9,7 @@ from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.text._phrases import OffPage, OptionName, Quotation, join_phrases, phrase, timestamp
 from execution.text.timestamps import format_timestamp
 from server.exits import CommandFailed, ExitCode
 
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 NEVER: Final = "never"
+TABLE_OPTION: Final = OptionName("--table")
+UNTIL_OPTION: Final = OptionName("--until")
 _YEARS_MAX: Final = 100
 _UNIT_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
@@ -70,6 +73,7 @@ class LimitOptions:
 
 def parse_end_s(text: str, now_s: int) -> int:
     """Parse --until. A day is included, and a time without an offset is this machine's. Raises CommandFailed."""
+    given = _option_with_value(UNTIL_OPTION, text)
     try:
         if re.fullmatch(r"[0-9]{1,6}[smhd]", text):
             end_s = now_s + int(text[:-1]) * _UNIT_S[text[-1]]
@@ -81,11 +85,13 @@ def parse_end_s(text: str, now_s: int) -> int:
             raise ValueError(text)
     except (ValueError, OverflowError, OSError):
         fix = "Use a duration such as 7d, a day such as 2030-01-31, or a time such as 2030-01-31T18:00Z."
-        raise _usage_error(f'Invalid --until "{text}".', fix) from None
+        raise _usage_error(phrase("Invalid {given}.", given=given), fix) from None
     if end_s <= now_s:
-        raise _usage_error(f'--until "{text}" is not in the future.', "Use a later day, or a duration such as 7d.")
+        problem = phrase("{given} is not in the future.", given=given)
+        raise _usage_error(problem, "Use a later day, or a duration such as 7d.")
     if end_s > now_s + _YEARS_MAX * 366 * 86_400:
-        raise _usage_error(f'--until "{text}" is more than {_YEARS_MAX} years away.', "Use an earlier day.")
+        problem = phrase("{given} is more than {years} years away.", given=given, years=_YEARS_MAX)
+        raise _usage_error(problem, "Use an earlier day.")
     return end_s
 
 
@@ -95,8 +101,8 @@ def describe_limits(limits: AccessLimits) -> str:
     if limits.writes is not None:
         parts.append(f"changing only {', '.join(limits.writes)}" if limits.writes else "read-only")
     if limits.until_s is not None:
-        parts.append(f"until {format_timestamp(limits.until_s * 1000)}")
-    return ", ".join(parts)
+        parts.append(phrase("until {end}", end=timestamp(limits.until_s * 1000)))
+    return join_phrases(parts, ", ")
 
 
 def _qualified_tables(at: Installation, given: Sequence[str], systems: Collection[str] | None) -> list[str]:
@@ -106,20 +112,26 @@ def _qualified_tables(at: Installation, given: Sequence[str], systems: Collectio
     databases = [name for name in systems_with_tables(at) if systems is None or name in systems]
     if not databases:
         fix = "Name one with --system, or add one with `remit wrap NAME --database URL`."
-        raise _usage_error("--table needs access to a database that accepts changes.", fix)
+        raise _usage_error(
+            phrase("{option} needs access to a database that accepts changes.", option=TABLE_OPTION), fix
+        )
     if len(given) > TABLES_MAX:
-        raise _usage_error(f"--table takes at most {TABLES_MAX} tables.", "Name fewer tables.")
+        problem = phrase("{option} takes at most {count} tables.", option=TABLE_OPTION, count=TABLES_MAX)
+        raise _usage_error(problem, "Name fewer tables.")
     tables = set()
     for entry in given:
+        option = _option_with_value(TABLE_OPTION, entry)
         system, table = entry.split(":", 1) if ":" in entry else (databases[0], entry)
         if ":" not in entry and len(databases) > 1:
             raise _usage_error(f'The table "{entry}" could be in {" or ".join(databases)}.', "Write SYSTEM:TABLE.")
         is_whole_system = table == "*" and system in (known_systems(at.config.settings) if systems is None else systems)
         if system not in databases and not is_whole_system:
-            fix = f"Use one of: {', '.join(databases)}."
-            raise _usage_error(f'In --table "{entry}", "{system}" is not a database of this access.', fix)
+            problem = phrase('In {option}, "{system}" is not a database of this access.', option=option, system=system)
+            fix = phrase("Use one of: {names}.", names=Quotation(", ".join(databases)))
+            raise _usage_error(problem, fix)
         if not is_table_name(table) or "," in table or ("*" in table and table != "*"):
-            raise _usage_error(f'Invalid --table "{entry}".', "Name one table in full, and repeat --table for others.")
+            fix = phrase("Name one table in full{hint}.", hint=OffPage(", and repeat --table for others"))
+            raise _usage_error(phrase("Invalid {option}.", option=option), fix)
         tables.add(f"{system}:{table}")
     return sorted(tables)
 
@@ -133,6 +145,10 @@ def systems_with_tables(at: Installation) -> list[str]:
         for name, server in sorted(at.catalog.servers.items())
         if any(TABLES_FACT in (tool.facts_schema or {}).get("properties", ()) for tool in server.tools.values())
     ]
+
+
+def _option_with_value(option: OptionName, value: str) -> str:
+    return phrase('{option} "{value}"', option=option, value=Quotation(value))
 
 
 def _usage_error(message: str, fix: str) -> CommandFailed:

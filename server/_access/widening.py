@@ -9,7 +9,7 @@ from typing import Any, Final
 from capabilities._access_limits import AccessLimits
 from capabilities.details import grant_action_named
 from execution.store._access.authority import StoredDecision
-from execution.text.timestamps import format_timestamp
+from execution.text._phrases import phrase, timestamp
 from server._access import tokens
 from server._access.read_grants import describe_reads, listed_reads
 from server.configuration._limit_keys import limits_in
@@ -29,9 +29,9 @@ def limit_gains(before: AccessLimits, after: AccessLimits) -> list[str]:
         gains.append(f"changes to {', '.join(sorted(added))}")
     if before.until_s is not None:
         if after.until_s is None:
-            gains.append(f"the end at {format_timestamp(before.until_s * 1000)} is lifted")
+            gains.append(phrase("the end at {end} is lifted", end=timestamp(before.until_s * 1000)))
         elif after.until_s > before.until_s:
-            gains.append(f"it now lasts until {format_timestamp(after.until_s * 1000)}")
+            gains.append(phrase("it now lasts until {end}", end=timestamp(after.until_s * 1000)))
     return gains
 
 

@@ -23,6 +23,7 @@ from execution.store._access.renewals import REPLACED_BY
 from execution.store._commands import registry
 from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
+from execution.text._phrases import OffPage, phrase
 from execution.text.timestamps import format_timestamp
 from server._access import tokens
 from server._access.enough_approvers import check_enough_approvers
@@ -324,7 +325,7 @@ def _parse_end_s(at: Installation, text: str) -> int:
     now_s = at.clock.now_ms() // 1000
     end_s = parse_end_s(text, now_s)
     if end_s > now_s + DAYS_MAX * 86_400:
-        fix = "Use an earlier day, and `remit bot renew` later."
+        fix = phrase("Use an earlier day{hint}.", hint=OffPage(", and `remit bot renew` later"))
         raise CommandFailed(ErrorCode.USAGE, f"A bot's access lasts at most {DAYS_MAX} days.", fix, ExitCode.USAGE)
     return end_s
 
@@ -379,7 +380,7 @@ def describe_bot(at: Installation, found: Bot) -> str:
     systems = systems_of(at, found)
     terms = describe_limits(limits)
     if limits.writes and (unchanged := [each for each in systems if limits.tables_of(each) == ()]):
-        terms = f"only reading {', '.join(unchanged)}; {terms}"
+        terms = phrase("only reading {systems}; {terms}", systems=", ".join(unchanged), terms=terms)
     if tokens.UNPUBLISH in json.loads(found.decision.resources):
-        terms = f"may unpublish; {terms}"
-    return f"{', '.join(systems)} ({terms})"
+        terms = phrase("may unpublish; {terms}", terms=terms)
+    return phrase("{systems} ({terms})", systems=", ".join(systems), terms=terms)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from execution.text._phrases import phrase
 from server._access.limit_options import describe_limits
 
 _ABILITIES: Final = {"use": "use agents", "approve": "approve"}
@@ -15,7 +16,8 @@ def describe_access(section: Mapping[str, Any]) -> str:
     from server.configuration._limit_keys import limits_in
 
     limits = describe_limits(limits_in(section))
-    return f"{_describe_roles(section)} ({limits})" if limits else _describe_roles(section)
+    roles = _describe_roles(section)
+    return phrase("{roles} ({limits})", roles=roles, limits=limits) if limits else roles
 
 
 def _describe_roles(section: Mapping[str, Any]) -> str:

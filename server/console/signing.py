@@ -26,7 +26,7 @@ from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
-from execution.text._phrases import join_phrases
+from execution.text._phrases import OffPage, Quotation, join_phrases, parts_of
 from execution.views._cancellation import describe_cancellation
 from execution.views._change_requests import NO_REASON
 from execution.views.review_case import load_review_case
@@ -314,8 +314,14 @@ def approval_message(statement: bytes) -> str:
 
 
 def console_advice(error: CommandFailed) -> str:
-    """Return the error's advice, unless it applies only to the command line."""
-    return "" if "`" in error.fix or "--" in error.fix else error.fix
+    """Return the error's advice without what applies only to the command line.
+
+    If it has a command or an option that is not marked as `OffPage`, all of it is left out.
+    """
+    shown = [part for part in parts_of(error.fix) if not isinstance(part, OffPage)]
+    own_words = " ".join(part for part in shown if not isinstance(part, Quotation))
+    names_option = any(word.lstrip("(").startswith("--") for word in own_words.split())
+    return "" if names_option or "`" in own_words else "".join(shown)
 
 
 def _subject_path(act: OperatorAct) -> str:

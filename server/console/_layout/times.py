@@ -48,12 +48,11 @@ def _render_part(part: str) -> Markup:
 
 
 def render_notice(text: str) -> Markup:
-    """Render a description of someone's access, whose times are not marked. It must not quote a proposal."""
-    return render_message(with_marked_times(text))
+    """Render a notice of wider access, which the journal stores as plain text. It must not quote a proposal."""
+    return render_message(_with_marked_times(text))
 
 
-def with_marked_times(text: str) -> str:
-    """Mark the times in a description of someone's access, which the access history stores as plain text."""
+def _with_marked_times(text: str) -> str:
     pieces = _TIMESTAMP.split(text)
     return join_phrases((Timestamp(piece) if _is_timestamp(piece) else piece for piece in pieces), "")
 

@@ -10,6 +10,7 @@ from _remit.error_codes import ErrorCode
 from capabilities._client_keys import KEY_VARIABLE
 from execution.core._principals import PERSON
 from execution.store._commands.acts import OperatorAct
+from execution.text._phrases import join_phrases, phrase
 from server._people import bots, webhooks
 from server._people.bot_quotas import QUOTA_MAX, BotQuotas, describe_quotas
 from server._people.bot_sign_in import sign_in_urls
@@ -54,10 +55,15 @@ async def add(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> Pre
         quotas=_quotas(form),
         webhook=_webhook(form),
     )
-    effect = f"{name} will belong to {owner}, and can use {bots.describe_bot(visit.at, change.bot)}."
-    effect += f" {_describe_quotas(visit.at, change)}"
+    effect = phrase(
+        "{name} will belong to {owner}, and can use {access}. {quotas}",
+        name=name,
+        owner=owner,
+        access=bots.describe_bot(visit.at, change.bot),
+        quotas=_describe_quotas(visit.at, change),
+    )
     if change.webhook:
-        effect += f" Its outcomes go to {change.webhook.host}."
+        effect = join_phrases([effect, f"Its outcomes go to {change.webhook.host}."])
     table_notes = await check_tables(visit.at, change.bot.limits.writes or (), through_worker_for=change.by)
     return PreparedChange(
         title=f"Add the bot {name}",
@@ -78,8 +84,12 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
     notes = await check_tables(visit.at, tables or (), through_worker_for=change.by)
     if change.cancelled_decisions:
         notes.append("Its waiting proposals are cancelled.")
-    effect = f"{name} can use {bots.describe_bot(visit.at, change.bot)}, with the same key or secret."
-    effect += f" {_describe_quotas(visit.at, change)}"
+    effect = phrase(
+        "{name} can use {access}, with the same key or secret. {quotas}",
+        name=name,
+        access=bots.describe_bot(visit.at, change.bot),
+        quotas=_describe_quotas(visit.at, change),
+    )
     return PreparedChange(
         title=f"Change the bot {name}",
         effect=effect,
@@ -149,7 +159,7 @@ def _describe_quotas(at: Installation, change: bots.BotChange) -> str:
 async def _apply(change: bots.BotChange, message: str, at: Installation, signed: Sequence[OperatorAct]) -> Outcome:
     result = await bots.apply_bot_change(at, change, signed)
     if result.cancelled:
-        message += f" Proposals cancelled: {len(result.cancelled)}."
+        message = join_phrases([message, f"Proposals cancelled: {len(result.cancelled)}."])
     urls = sign_in_urls(load_settings_as_written(at.config.home))
     secrets = {}
     if result.private_key:

@@ -26,7 +26,6 @@ from server._access.signing import recording_act, unsigned_act, verify_act
 from server._people.invitations import invitations_of
 from server.configuration.loader import ConfigError, load_config, load_settings_as_written
 from server.configuration.roles import OperatorVerb
-from server.console._layout.times import with_marked_times
 from server.console._people import bot_changes, person_changes
 from server.console._people.change import Outcome, PreparedChange, require_administrator
 from server.console._people.fields import in_form_words
@@ -125,7 +124,7 @@ class PeopleDrafts:
             except ConfigError as error:
                 raise _invalid_configuration(error) from None
         if not outcome.secrets:
-            visit.session.told = with_marked_times(outcome.message)
+            visit.session.told = outcome.message
             return "/people"
         self._secrets[_key(visit)] = outcome
         if len(self._secrets) > _DRAFTS_MAX:

@@ -10,7 +10,8 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from capabilities._access_limits import AccessLimits
-from server._access.limit_options import NEVER, LimitOptions
+from execution.text._phrases import OptionName, parts_of
+from server._access.limit_options import NEVER, TABLE_OPTION, UNTIL_OPTION, LimitOptions
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import OperatorSection
 from server.exits import CommandFailed
@@ -22,7 +23,7 @@ ROLE_LABELS: Final = {
     OperatorRole.AUDIT: "audit everything",
     OperatorRole.ISSUE: "manage people and give any access, as an administrator",
 }
-_OPTION_LABELS: Final = {"--table": "table limit", "--until": "last day"}
+_OPTION_LABELS: Final = {TABLE_OPTION: "table limit", UNTIL_OPTION: "last day"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,7 +97,11 @@ class AccessFields:
 
 def in_form_words(error: CommandFailed) -> CommandFailed:
     """Name the form's fields where an error names the command line's options."""
-    message = error.message
-    for option, label in _OPTION_LABELS.items():
-        message = re.sub(f"^{option}", f"The {label}", message).replace(option, label)
+    message = ""
+    for part in parts_of(error.message):
+        if isinstance(part, OptionName):
+            label = _OPTION_LABELS[part]
+            message += label if message else f"The {label}"
+        else:
+            message += part
     return CommandFailed(error.code, message, error.fix)

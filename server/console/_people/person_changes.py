@@ -10,6 +10,7 @@ from typing import Any
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from execution.store._commands.acts import OperatorAct
+from execution.text._phrases import join_phrases, phrase, timestamp
 from execution.text.timestamps import format_timestamp
 from server._access.widening import person_gains
 from server._people import invitations
@@ -67,13 +68,15 @@ async def invite(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> 
         secrets = {"Link to open in a browser": invitation.url}
         if OperatorRole.USE in fields.roles:
             secrets["Or a command that also connects their agent"] = f'remit join "{invitation.url}" --for claude-code'
-        message = (
-            f"Send {name} this invitation. It works once, until {format_timestamp(invitation.expires_at_ms)}. "
-            "They will send you a code, which you enter on the People page."
+        message = phrase(
+            "Send {name} this invitation. It works once, until {end}. "
+            "They will send you a code, which you enter on the People page.",
+            name=name,
+            end=timestamp(invitation.expires_at_ms),
         )
         return Outcome(message, secrets)
 
-    effect = f"Once you confirm their code, {name} can {_abilities(section)}."
+    effect = phrase("Once you confirm their code, {name} can {abilities}.", name=name, abilities=_abilities(section))
     return PreparedChange(title=f"Invite {name}", effect=effect, gains=[_newcomer(section)], notes=notes, apply=apply)
 
 
@@ -90,7 +93,12 @@ async def confirm(visit: OperatorRequest, name: str, form: Mapping[str, str]) ->
 
     return PreparedChange(
         title=f"Add {name}",
-        effect=f"With the passkey {passkey.code}, {name} can {_abilities(section)}.",
+        effect=phrase(
+            "With the passkey {code}, {name} can {abilities}.",
+            code=passkey.code,
+            name=name,
+            abilities=_abilities(section),
+        ),
         gains=[_newcomer(section)],
         notes=[f"Make sure that this code came from {name}."],
         apply=apply,
@@ -139,7 +147,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
         after |= current.model_dump(mode="json", include={"roles", "intents", "sites", "use_systems"})
     return PreparedChange(
         title=f"Change the access of {name}",
-        effect=f"{name} will be able to {_abilities(after)}.",
+        effect=phrase("{name} will be able to {abilities}.", name=name, abilities=_abilities(after)),
         gains=gains,
         notes=notes,
         apply=partial(_apply_access, PERSON + visit.operator, name, roles, systems, keys),
@@ -204,14 +212,14 @@ async def _apply_access(
 ) -> Outcome:
     section = await asyncio.to_thread(change_access, at.config.home, name, roles, systems, keys, by=by)
     if section.limits.has_ended(at.clock.now_ms() // 1000):
-        message = f"The access of {name} has ended."
+        sentences = [f"The access of {name} has ended."]
     else:
-        message = f"{name} can now {_abilities(section.model_dump())}."
+        sentences = [phrase("{name} can now {abilities}.", name=name, abilities=_abilities(section.model_dump()))]
     if signed_out := await sign_out_excess_agents(at, name):
-        message += f" Signed out: {', '.join(signed_out)}."
+        sentences.append(f"Signed out: {', '.join(signed_out)}.")
     if systems is not None and OperatorRole.USE in section.roles:
-        message += " To use a new system, they must connect their agents again."
-    return Outcome(message)
+        sentences.append("To use a new system, they must connect their agents again.")
+    return Outcome(join_phrases(sentences))
 
 
 def _refuse_own_gain(visit: OperatorRequest, name: str) -> None:
@@ -232,7 +240,7 @@ async def _signed_access_notes(at: Installation, name: str) -> list[str]:
 
 def _abilities(section: Mapping[str, Any]) -> str:
     duties = [ROLE_LABELS[OperatorRole(role)] for role in section["roles"] if role not in ("use", "approve")]
-    return "; and ".join([describe_access(section), *duties])
+    return join_phrases([describe_access(section), *duties], "; and ")
 
 
 def _newcomer(section: Mapping[str, Any]) -> str:

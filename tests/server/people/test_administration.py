@@ -215,3 +215,33 @@ async def test_a_bot_gets_a_secret_limits_and_a_webhook_that_ends_with_it(team, 
     await admin.changes("remove bot", "sync")
     assert (await team.run("webhook", "ls")).document["webhooks"] == []
     assert not list(team.desk.home.glob("secrets/webhook-*"))
+
+
+async def test_a_refusal_names_the_field_and_keeps_the_input_and_the_advice(team, admin):
+    async def refusal(**fields):
+        return (await admin.prepares("limit", "dan", USER | fields))["say"]
+
+    with contextlib.closing(sqlite3.connect(team.desk.home.parent / "shop.db")) as db:
+        db.execute('CREATE TABLE "sales--2027" (id INTEGER PRIMARY KEY)')
+    assert "Did you mean sales--2027?" in await refusal(writes="tables", tables="shop:sales-2027")
+    wildcard = await refusal(writes="tables", tables="shop:valid--until*")
+    assert wildcard == 'Invalid table limit "shop:valid--until*". Name one table in full.'
+    assert (await refusal(last_day="2001-01-01")).startswith('The last day "2001-01-01" is not in the future.')
+    too_long = {"owner": "dan", "system.shop": "on", "writes": "all", "last_day": in_days(3000)}
+    assert (await admin.prepares("add bot", "sync", too_long))["say"].endswith("Use an earlier day.")
+
+
+async def test_only_the_end_of_an_access_is_shown_as_a_time(team, admin):
+    table = "copy 2027-03-01T09:00:00Z"
+    with contextlib.closing(sqlite3.connect(team.desk.home.parent / "shop.db")) as db:
+        db.execute(f'CREATE TABLE "{table}" (id INTEGER PRIMARY KEY)')
+    limits = {"writes": "tables", "tables": f"shop:{table}", "last_day": in_days(30)}
+    described = f"changing only shop:{table}, until <time"
+    bot = {"owner": "dan", "system.shop": "on"}
+    for verb, name, fields in (("limit", "dan", USER), ("add bot", "sync", bot)):
+        page = await admin.prepares(verb, name, fields | limits)
+        assert described in page.text
+        await admin.signs(page)
+        assert described in (await admin.get("/people")).text
+    extension = await admin.prepares("limit", "dan", USER | limits | {"last_day": in_days(40)})
+    assert "it now lasts until <time" in extension.text
