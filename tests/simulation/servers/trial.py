@@ -117,7 +117,7 @@ class TrialRunner:
             is_paged = self.server.has(Habit.LIST_ONLY) and self.server.has(Habit.PAGED)
             trial.is_new_object_shown = not is_paged or list(self.store.objects).index(new) < PAGE_SIZE
             trial.again = await self._call(Event.NOTHING, self._propose())
-        elif write.page.promises_undo and self.uid in self.store.objects and self.event is not Event.RENUMBERING:
+        elif write.page.promises_undo and self.uid in self.store.objects and write.event is not Event.RENUMBERING:
             self.server.delay_s = self.undo_delay_s
             trial.undo = await self._undo(self.undo_event, write)
         return trial
@@ -182,6 +182,8 @@ class TrialRunner:
                 self._renumber()
             case Event.NEW_OBJECTS:
                 self._add_objects()
+                if server.has(Habit.RENUMBERS):  # one of them takes the ID, and all objects start in the same state
+                    call.event = Event.RENUMBERING
             case Event.REFILL:
                 self._edit(call, server.emptied_role)
             case Event.SWITCHED_LIST:  # the store now stands for the copy, which has the same IDs and values
