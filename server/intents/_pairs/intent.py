@@ -19,7 +19,7 @@ from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.model import Check, Compensation, Intent, Step
 from execution.catalog import Place
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.read_back import NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE
+from execution.core._calls.read_back import NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE, was_accepted
 from execution.core._calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
 from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.command import StepContext
@@ -46,6 +46,7 @@ _MESSAGES: Final = {
     WRITE_NOT_SHOWN: "The response was lost, and reading the object does not show whether the write was made.",
 }
 _STORED_DESPITE_ERROR: Final = "The tool returned an error, but reading the object shows that the write was made."
+_MAY_BE_EARLY: Final = "The server may not have finished its work when Remit read that."
 _NOT_SHOWN: Final = CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
 
 
@@ -198,6 +199,9 @@ class _PairedBinding(WatchedBinding):
         receipt = with_observation(receipt, self.watch.read_back(ctx, before, after), ctx)
         found = self.watch.differences(ctx, before, after)
         now = self.watch.state(ctx, after)
+        if was_accepted(receipt.data) and now and now.is_part and REMARK in found:
+            # Remit stops reading at the first change, and cannot tell whether that is the write.
+            found = {**found, REMARK: f"{found[REMARK]} {_MAY_BE_EARLY}"}
         is_unsure = NOTICE in found or found.get(READ_BACK) == SHOWN_OTHERWISE or (now and now.unchecked)
         if is_unsure or REMARK in found:  # a remark names other fields that have changed
             return replace(receipt, data={**receipt.data, **found})

@@ -47,3 +47,11 @@ async def test_only_the_tokens_that_differ_between_two_reads_of_a_sentence_are_u
         zone.stored = {"note": "Ends in 6 days"}
         assert (await approved(agent, waiting))["error_code"] == "current_value_changed"
     assert len(api.sent("PATCH /zones/1")) == 3
+
+
+async def test_a_change_after_http_202_is_not_taken_for_the_finished_write(desk, api):
+    zone = Zone(api, {"id": 1, "ttl": 60}, update=lambda stored, sent: stored | {"job": "queued"}, stale_reads=0)
+    await wrap_zone(desk, api, pair=RAW)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(ttl=30))
+    assert (zone.stored["ttl"], "may not have finished" in done["say_to_user"]) == (60, True), done
