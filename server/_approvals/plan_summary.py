@@ -148,7 +148,8 @@ def _summary_lines(calls: Sequence[CallView], folder: str) -> list[SummaryLine]:
     for call in calls:
         for change in changes_of(call).changes:
             places = (posixpath.dirname(name) if is_path(name) else "" for name in (change.name, change.destination))
-            tool = "" if change.name or change.kind not in ("object", "call") else call.tool
+            is_unnamed = not change.name and change.kind in ("object", "call")
+            tool = call.tool if is_unnamed or change.action is ChangeAction.UNKNOWN else ""
             grouped[change.action, change.kind, tool, *places].append((call, change))
     order = [*PAST, ChangeAction.UNKNOWN]
     lines: list[SummaryLine] = []

@@ -49,8 +49,10 @@ _RESULTS_CHARS_MAX: Final = 16_000
 _NOTICES_MAX: Final = 5
 _NAME: Final = "The plan"
 """The title is the agent's text, so only `titled_name` has it."""
+_OUTDATED: Final = "What it would change is no longer as the approver saw it."
 _CAUSES: Final = {
-    "changed_since_preview": "What it would change is no longer as the approver saw it.",
+    "changed_since_preview": _OUTDATED,
+    "current_value_changed": _OUTDATED,
     "changed_since": "Someone has changed the object since.",
     "call_already_made": "Another command made the same call in the meantime.",
     "reference_missing": "The earlier result has no short text or number at the place that `use` names.",
@@ -316,6 +318,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
     sentences = [
         _RESTORED if may_have_lost_calls(saga) else stopped,
         f"Call {failed.position} failed and changed nothing." if failed else "",
+        OffPage(_CAUSES.get(failed.error_code or "", "")) if failed else "",  # a page has it among the problems
         *(_clause(by_state[state], wording) for state, wording in _CLAUSES.items() if state in by_state),
         with_review_hint("An administrator must review it") if view.reviews else "",
     ]

@@ -11,8 +11,9 @@ from execution.api.redaction import mask_secrets
 from execution.text._lost_text import describe_loss
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall
+from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.state import ObjectState
+from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.terms import UNGUARDED_MAX
 from server.intents._pairs.tokens import tokens_in
 from server.intents._pairs.unsent import only_named
@@ -110,7 +111,7 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
         yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}."
     yield from declared_values(state)
     if earlier.loose:
-        names = listed(sorted(earlier.loose))
+        names = _changed_by_earlier_calls(state, earlier)
         yield f"Earlier calls of the plan may change {names}. Remit looks for others' edits there when the plan starts."
 
 
@@ -126,6 +127,18 @@ def token_notes(state: ObjectState, secrets: Collection[str]) -> Iterator[str]:
             can_quote = token.lead and token.lead in mask_secrets(token.word.string, secrets)
             places.append(f"the value after {listed([token.lead])}" if can_quote else "a number or ID in the text")
     yield f"Remit does not guard {' or '.join(places)}, which changed between two of its reads."
+
+
+def _changed_by_earlier_calls(state: ObjectState, earlier: EarlierCalls) -> str:
+    """Name the server's fields, and put Remit's own labels into words."""
+    whole = f"this {state.call.pair.noun}"
+    has_no_fields = WHOLE in earlier.loose and not (isinstance(state.item, dict) and WHOLE in state.item)
+    fields = sorted(earlier.loose - {IDS_LABEL, LOCATION_LABEL, NAME_LABEL})
+    if has_no_fields or not fields or IDS_LABEL in earlier.loose:
+        return whole
+    if NAME_LABEL in earlier.loose:
+        return f"the name of {whole} and {listed(fields)}"
+    return listed(fields)
 
 
 def _notes_on_diff(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
