@@ -86,10 +86,17 @@ def described(tool):
     return {"name": tool, "inputSchema": schema, "annotations": {"readOnlyHint": tool in READS}}
 
 
+def as_python_sdk_returns(value):
+    text = value if isinstance(value, str) else json.dumps(value)
+    return {"content": [{"type": "text", "text": text}], "structuredContent": {"result": value}, "isError": False}
+
+
 def result(office, method, params):
     if method == "initialize":
         about = {"name": "office", "version": "1"}
         return {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": about}
+    if method == "tools/call" and params["name"] not in READS and "wrapped_result" in office.state():
+        return as_python_sdk_returns(office.state()["wrapped_result"])
     if method == "tools/call":
         return {"content": [{"type": "text", "text": call(office, params["name"], params["arguments"])}]}
     return {"tools": list(map(described, REQUIRED))} if method == "tools/list" else {}

@@ -164,11 +164,20 @@ def _hides_error(write: WriteTable, system: SystemTable, response: CallResponse)
     """Many systems return their errors as ordinary results. A declared `success` rule overrides this guess."""
     if write.success or system.success:
         return False
+    if _wraps_error(response):
+        return True
     if response.status is None or isinstance(write, ToolStepTable):
         return looks_like_error(response.text, response.body)
     if _jobs.starts_job(write, response.status):
         return False  # its status describes the job
     return isinstance(response.body, dict) and looks_like_error("", response.body)
+
+
+def _wraps_error(response: CallResponse) -> bool:
+    """The Python SDK of MCP puts what a tool returns under `result`. It is judged as it would be without that."""
+    body = response.body
+    is_wrapped = response.status is None and isinstance(body, dict) and body.keys() == {"result"}
+    return is_wrapped and replace(response, body=body["result"]).problem is not None
 
 
 def _ends_command(write: WriteTable, system: SystemTable, scope: Scope, response: CallResponse) -> bool:
