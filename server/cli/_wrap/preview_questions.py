@@ -113,7 +113,8 @@ def _ask_about_group(draft: ServerDraft, group: WriteGroup) -> None:
     if further := group.reads[_READS_MAX:]:
         say(f"You can also type the name of another read: {name_list(further, 20)}.")
     if group.additions:
-        say(f"Left out unless you name them, because they seem to replace nothing: {name_list(group.additions)}.")
+        say(f"Left out, only because their names suggest that they replace nothing: {name_list(group.additions)}.")
+        say(f'If one does replace something, include it with an answer such as "1; {group.additions[0]}=1".')
     _name_consequences(draft, [*group.writes, *group.additions])
     while (answer := read_answer(_GROUP_QUESTION)).lower() not in ("", "n", "no", "none"):
         if answer.lower() in ("help", "?", "y", "yes"):

@@ -17,7 +17,7 @@ from server.intents._wrapped.switches import switches_context
 from server.wrapping._pairing.arguments import Table
 from server.wrapping._pairing.changes import pair_changes
 from server.wrapping._pairing.fitting import Fit, Fitter
-from server.wrapping._pairing.notes import DIFF, abilities
+from server.wrapping._pairing.notes import DIFF, OBJECT, abilities
 from server.wrapping._pairing.parts import removes_by_value
 from server.wrapping._pairing.words import ADDS, DELETES, GETS, INSERTS, LEAVES_OBJECT, MOVES, UPDATES, words_of
 from server.wrapping._suggestions import credential_risk, is_named_like_secret, seems_only_to_read
@@ -151,7 +151,9 @@ class Gaps:
 
 def writes_with_preview(tables: Mapping[str, Table]) -> list[str]:
     """Return the writes whose page shows what they replace."""
-    shown = [name for name, table in tables.items() if DIFF in abilities(table) or _declares_preview(table)]
+    shown = [
+        name for name, table in tables.items() if {DIFF, OBJECT} & set(abilities(table)) or _declares_preview(table)
+    ]
     return [name for name in shown if not unusable_reads(tables[name], tables)]
 
 

@@ -19,6 +19,7 @@ from server.wrapping._pairing.unoffered import tables_for_pairing
 
 _READS_MAX: Final = 4
 _HINTS_KEPT_MAX: Final = 64
+_RELOAD: Final = "Then run `remit up`, so that Remit loads the change. This applies to later proposals."
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +41,10 @@ def hint_for(file_text: str, write: str, *, read_has_failed: bool) -> PreviewHin
         return None
     gaps = Gaps(tables)
     if is_open(write, table) and not gaps.may_replace(write):  # setup does not ask about it either
-        return None
-    if is_open(write, table):
+        if not _chosen_for_others(tables, fitting_reads(tables, write)):
+            return None
+        text = f"If `{write}` replaces something despite its name, an operator can name the read that shows it:"
+    elif is_open(write, table):
         text = f"To get a preview for `{write}`, an operator can name the read that shows what it changes:"
     elif read_has_failed and has_guessed_pair(table):
         text = f"If calls of `{write}` keep lacking a preview, an operator can have a read's response shown as it is:"
@@ -50,14 +53,14 @@ def hint_for(file_text: str, write: str, *, read_has_failed: bool) -> PreviewHin
 
     options, remarks = _options_and_remarks(tables, gaps, write)
     command = shlex.join(["remit", "wrap", file["name"], *options])
-    return PreviewHint(text, command, " ".join([*remarks, "This applies to later proposals."]))
+    return PreviewHint(text, command, " ".join([*remarks, _RELOAD]))
 
 
 def _options_and_remarks(tables: dict[str, Table], gaps: Gaps, write: str) -> tuple[list[str], list[str]]:
     if off_read := gaps.off_reads.get(write):
         return ["--pair", f"{write}={off_read}"], [f"`{off_read}` stays off for agents."]
     if reads := fitting_reads(tables, write):
-        if likely := Fitter(tables).likely_read(write):
+        if likely := _chosen_for_others(tables, reads) or Fitter(tables).likely_read(write):
             return ["--pair", f"{write}={likely}"], _alternatives(reads, likely)
         return ["--pair", f"{write}=READ"], [_open_choice(reads)]
 
@@ -71,6 +74,13 @@ def _options_and_remarks(tables: dict[str, Table], gaps: Gaps, write: str) -> tu
     if likely := Fitter(tables | unmarked).likely_read(write):
         return ["--read", likely, "--pair", f"{write}={likely}"], [_caution(likely), *_alternatives(reads, likely)]
     return ["--read", "READ", "--pair", f"{write}=READ"], [_open_choice(reads), _caution("READ")]
+
+
+def _chosen_for_others(tables: dict[str, Table], reads: list[str]) -> str | None:
+    """Return the first of these reads that the operator has chosen for some write."""
+    pairs = (pair for table in tables.values() if table["mode"] == "ask" for pair in pairs_of(table))
+    chosen = {pair["read"] for pair in pairs if pair.get("raw")}
+    return next((read for read in reads if read in chosen), None)
 
 
 def _caution(read: str) -> str:
@@ -89,4 +99,7 @@ def _would_be_guessed(tables: dict[str, Table], write: str, read: str) -> bool:
 
 def _alternatives(reads: list[str], chosen: str) -> list[str]:
     others = [f"`{name}`" for name in reads if name != chosen]
-    return [f"The call's arguments also fit {list_first(others, _READS_MAX)}."] if others else []
+    remarks = [f"`{chosen}` is a guess, so check that it shows what the call changes."]
+    if others:
+        remarks.append(f"The call's arguments also fit {list_first(others, _READS_MAX)}.")
+    return remarks

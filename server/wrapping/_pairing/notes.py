@@ -18,6 +18,7 @@ from server.wrapping._source import name_list
 from server.wrapping._suggestions import input_risk
 
 DIFF: Final = "diff"
+OBJECT: Final = "object"
 UNDO: Final = "undo"
 _BY_ACTION: Final = {
     "update": ("name", DIFF),
@@ -26,7 +27,7 @@ _BY_ACTION: Final = {
     "count": ("count",),
 }
 _NAMES_MAX: Final = 20
-_CONDITION: Final = " (depending on what the read returns)"
+_CONDITION: Final = " (if the read has the written fields; otherwise only the object)"
 """A read that returns a report for people gives no recovery or undo, and only a call shows what it returns."""
 
 
@@ -44,7 +45,11 @@ def abilities(table: Table) -> list[str]:
 
 
 def _pair_abilities(table: Table, pair: Table) -> Iterator[str]:
-    yield from _BY_ACTION.get(pair.get("action", ""), ())
+    action = pair.get("action", "")
+    if action == "update" and not sets_fields(pair):
+        yield from ("name", OBJECT)
+    else:
+        yield from _BY_ACTION.get(action, ())
     is_exact = sets_fields(pair) and _may_be_shown_as_sent(table, pair)
     if is_exact:
         yield "recovery"

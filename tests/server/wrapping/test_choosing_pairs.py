@@ -13,6 +13,7 @@ from execution.store._commands.groups import referable_results
 from execution.store._commands.registry import load_saga
 from server.wrapping._pairing.fitting import Fitter, fitting_reads
 from server.wrapping._pairing.gaps import Gaps
+from server.wrapping._pairing.hints import hint_for
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.profiled import approved, serving, undo
 from tests.support.wrapping.pairing import note_server, paired, table, tables
@@ -158,7 +159,7 @@ def test_a_guess_that_was_replaced_can_be_restored(desk, editor):
     desk.modes("notes", "--pair", "update_note=get_note")
     desk.modes("notes")
     assert chosen(desk) == {"update_note": "get_note"}
-    assert desk.wrap("notes", "--yes").document["tools"][-1]["gets"] == ["name", "diff"]
+    assert desk.wrap("notes", "--yes").document["tools"][-1]["gets"] == ["name", "object"]
     desk.modes("notes", "--pair", "update_note=")
     desk.modes("notes", "--pair", "update_note")
     assert tables(desk)["update_note"] == guessed
@@ -328,3 +329,25 @@ async def test_agents_get_nothing_from_a_read_that_serves_only_previews(desk, tm
     assert ("zebra-theme" in page, stopped["error_code"], done["state"]) == (True, "current_value_changed", "SUCCESS")
     sent = [request.body for request in api.sent("PATCH /books/5/settings")]
     assert re.findall(".{0,80}zebra.{0,40}", str([responses, sent])) == []
+
+
+SLIDE_READS = ["get_slide_info slide_index", "extract_slide_text slide_index"]
+SLIDE_WRITES = [f"{name} slide_index text" for name in ("restyle", "populate", "format_cell", "add_bullet_points")]
+
+
+@pytest.mark.parametrize("write", ["populate", "add_bullet_points"])
+@pytest.mark.parametrize("read", ["get_slide_info", "extract_slide_text"])
+def test_a_hint_prefers_the_read_that_was_chosen_for_other_writes(desk, tmp_path, write, read):
+    slides = server(tmp_path, SLIDE_READS, SLIDE_WRITES)
+    assert desk.wrap("notes", "--yes", "--pair", f"restyle={read}", command=slides.command).code == 0
+    hint = hint_for((desk.home / "intents/notes.toml").read_text(), write, read_has_failed=False)
+    assert hint.command == f"remit wrap notes --pair {write}={read}"
+    assert ("is a guess" in hint.remark, "`remit up`" in hint.remark) == (True, True)
+
+
+def test_setup_says_how_to_include_a_write_that_it_judged_by_name(desk, tmp_path, answer):
+    slides = server(tmp_path, SLIDE_READS, SLIDE_WRITES)
+    answer("", "1; add_bullet_points=1")
+    done = desk.wrap("notes", command=slides.command)
+    assert '"1; add_bullet_points=1"' in " ".join(done.stderr.split())
+    assert "add_bullet_points" in chosen(desk)

@@ -218,5 +218,5 @@ def test_the_help_groups_the_options_by_kind_of_system(desk):
 def test_the_listing_says_that_undo_depends_on_the_result_of_the_read(action, is_conditional):
     write = table("ask", "write id text") | {"pair": {"action": action}}
     (line,) = ability_lines({"write": write})
-    assert ("recovery, undo: write (depending on what the read returns)" in line) == is_conditional
-    assert ("depending" in line) == is_conditional
+    assert ("recovery, undo: write (if the read has the written fields;" in line) == is_conditional
+    assert ("otherwise" in line) == is_conditional

@@ -142,7 +142,7 @@ def test_setup_says_which_pair_a_read_that_takes_a_url_costs():
     ("signature", "keys", "expected"),
     [
         ("edit name text", {}, "name diff recovery undo"),
-        ("edit name text", {"part": True}, "name diff"),
+        ("edit name text", {"part": True}, "name object"),
         ("edit name text", {"undo": [{"refuse": "No."}]}, "name diff recovery"),
         ("edit name text", {"undo": [{"when": "args.text", "refuse": "No."}]}, "name diff recovery undo"),
         ("edit name text?", {"converted": ["text"]}, "name diff"),
