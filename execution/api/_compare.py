@@ -22,7 +22,9 @@ from execution.text._line_diff import cut_diff, fit_diff, fit_unchanged, mark_ta
 
 DIFF_CHARS_MAX: Final = 65_536
 UNPREDICTED_HEADER: Final = "--- current, before the call"
-_SEE_ARGUMENTS: Final = "… This is the present value. The arguments say what the call changes in it."
+_SEE_ARGUMENTS: Final = (
+    "… This is the present value. The read may not show what the call changes, so see its arguments."
+)
 
 
 class _Comparison(Result):
@@ -141,6 +143,11 @@ def describe_object(ctx: Context[Any, Any], value: object) -> PreviewData:
     return _unpredicted(_unchanged_lines(ctx, value))
 
 
+def is_unpredicted(diff: str) -> bool:
+    """Whether a signed diff only shows the object as it is."""
+    return diff.partition("\n")[0] == UNPREDICTED_HEADER
+
+
 def _unchanged_lines(ctx: Context[Any, Any], value: object) -> str:
     removal = _whole_diff(secrets_of(ctx.settings), value, None, "")
     lines = removal.split("\n")[3:]  # after the header and the range
@@ -148,7 +155,7 @@ def _unchanged_lines(ctx: Context[Any, Any], value: object) -> str:
 
 
 def _unpredicted(unchanged: str) -> PreviewData:
-    parts = [UNPREDICTED_HEADER, "+++ proposed", fit_unchanged(unchanged, DIFF_CHARS_MAX), _SEE_ARGUMENTS]
+    parts = [UNPREDICTED_HEADER, "+++ not predicted", fit_unchanged(unchanged, DIFF_CHARS_MAX), _SEE_ARGUMENTS]
     return PreviewData(diff="\n".join(filter(None, parts)))
 
 

@@ -68,7 +68,7 @@ class Receipt:
     sealed: str = field(default="", compare=False, repr=False)
     after: Mapping[str, Any] | None = field(default=None, compare=False, repr=False)
     """The readings of the changed objects just after the write, until they are stored."""
-    observed: Mapping[str, str] | None = field(default=None, compare=False, repr=False)
+    observed: Mapping[str, str | bool] | None = field(default=None, compare=False, repr=False)
     """The masked `diff` between the readings around the write and the name of their `read`, until they are stored."""
 
 

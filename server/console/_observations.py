@@ -6,15 +6,15 @@ import asyncio
 from typing import Any
 
 from execution.proposal import CommandView
-from server._history.observations import CAVEAT, observations_of
+from server._history.observations import CAVEAT, advice_of, observations_of
 from server.console._layout.change import Diff, diff_lines
 from server.installation import Installation
 
 
 async def observed_changes(at: Installation, view: CommandView) -> dict[str, Any] | None:
-    """Return the diffs as `parts`, with their `caveat`."""
+    """Return the diffs as `parts`, with their `caveat` and any `advice`."""
     found = await observations_of(at, view)
     if not found:
         return None
     parts = await asyncio.to_thread(lambda: [Diff(each.heading, diff_lines(each.diff)) for each in found])
-    return {"parts": parts, "caveat": CAVEAT}
+    return {"parts": parts, "caveat": CAVEAT, "advice": advice_of(found)}

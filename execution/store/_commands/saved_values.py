@@ -44,7 +44,7 @@ def load_saved_values(conn: Connection, root_id: str) -> SavedValues:
     return SavedValues(before=readings(AttachmentKind.BEFORE), after=readings(AttachmentKind.AFTER))
 
 
-def load_observation(conn: Connection, root_id: str) -> Mapping[str, str] | None:
+def load_observation(conn: Connection, root_id: str) -> Mapping[str, Any] | None:
     """Return the `observed` of a command's receipt, unless it has expired or was erased."""
     newest = attachments.newest_digests(conn, root_id)
     sha256 = next((digest for (_, kind), digest in newest.items() if kind == AttachmentKind.OBSERVED), None)

@@ -14,6 +14,7 @@ from rich.padding import Padding
 from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
+from execution.api._compare import is_unpredicted
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core._calls.tools import wrapped_tool_name
@@ -175,7 +176,8 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
     for block in shown.blocks():
         yield from _render_block(block)
     if diff := shown.diff(whole=True):
-        yield from (text_line("\nChanges to the current value:", "bold"), quote_untrusted(diff))
+        heading = "As it is now" if is_unpredicted(diff[0]) else "Changes to the current value"
+        yield from (text_line(f"\n{heading}:", "bold"), quote_untrusted(diff))
     if note := shown.missing_diff_note():
         yield text_line(f"\n{note}", "yellow")
     if shown.recent:
@@ -195,7 +197,8 @@ def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         for block in shown.call_blocks(call):
             yield from _render_block(block)
         if call.diff:
-            yield text_line(f"\nChanges by call {call.position}:", "bold")
+            heading = "As it is now, for" if is_unpredicted(call.diff) else "Changes by"
+            yield text_line(f"\n{heading} call {call.position}:", "bold")
             yield quote_untrusted(call.diff.split("\n"))
         if (edit := edits.get(call.position)) and edit.search:
             yield from _render_search(edit.search)

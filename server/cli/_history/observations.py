@@ -7,8 +7,9 @@ from typing import Final
 
 from rich.console import RenderableType
 
-from server._history.observations import CAVEAT, Observation
+from server._history.observations import CAVEAT, Observation, advice_of
 from server.cli._quoting import quote_untrusted
+from server.cli.options import advice_with_home
 from server.cli.output import text_line
 
 _LINES_MAX: Final = 60
@@ -23,3 +24,5 @@ def render_observations(found: Sequence[Observation]) -> Iterator[RenderableType
             yield text_line(f"--json and the console show all {len(each.diff):,} lines.", "dim")
     if found:
         yield text_line(CAVEAT, "dim")
+    for advice in advice_of(found):
+        yield text_line(advice_with_home(advice), "yellow")

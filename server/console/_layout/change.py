@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
-from execution.api._compare import UNPREDICTED_HEADER
+from execution.api._compare import is_unpredicted as is_unpredicted
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import CONTINUED
@@ -120,11 +120,6 @@ def _signed_parts(text: str) -> list[Diff | FieldTable]:
 
 def _object_diff(found: ObjectDiff) -> Diff:
     return Diff(f"{found.action.capitalize()} {found.name}".strip() or "More", diff_lines(found.lines))
-
-
-def is_unpredicted(diff: str) -> bool:
-    """Whether a signed diff only shows the object as it is."""
-    return diff.partition("\n")[0] == UNPREDICTED_HEADER
 
 
 def _signed_diff(text: str) -> Diff:

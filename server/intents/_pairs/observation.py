@@ -21,4 +21,7 @@ def with_observation(receipt: Receipt, read_back: ReadBack | None, ctx: Declared
     if OBJECT not in read_back.before or read_back.before[OBJECT].missing:
         return receipt
     diff = observed_diff(ctx, read_back.earlier.item, read_back.now.item)
-    return replace(receipt, observed={"read": read_back.call.pair.read, "diff": diff})
+    pair = read_back.call.pair
+    # A read that has the written fields is the right one, also if the call sent the values that they had.
+    is_unproven = read_back.earlier.is_part and not pair.confirmed
+    return replace(receipt, observed={"read": pair.read, "diff": diff, "is_read_unproven": is_unproven})

@@ -120,7 +120,7 @@ class ReadBack:
         if now.unchecked and not (now.unread or differing):
             return {NOTICE: f"The server shows {listed(now.unchecked)} in another form, so Remit could not compare it."}
         if unchecked := [*now.unchecked, *(each.label for each in differing)]:
-            return {NOTICE: f"Remit could not read back {listed(unchecked)}."}
+            return {NOTICE: f"Remit could not compare {listed(unchecked)} with what the read returned."}
         if now.is_part:
             return {NOTICE: NOT_PREDICTED}
         return {}

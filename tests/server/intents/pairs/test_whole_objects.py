@@ -63,7 +63,7 @@ async def test_a_recovered_write_with_an_unread_argument_is_not_called_different
         tracker.set(exit="after")
         done = await agent.run(*update(1, body="New", note="Mine"))
     assert (done["state"], done["verified"]) == ("SUCCESS", False)
-    assert "could not read back `note`" in done["say_to_user"]
+    assert "could not compare `note`" in done["say_to_user"]
     assert "no longer matches" not in done["say_to_user"]
 
 
