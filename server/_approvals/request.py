@@ -802,7 +802,7 @@ def _filled_in(summary: str, arguments: Mapping[str, Any]) -> str:
     """The signed summary of a declared step is a template. It is filled in only for display."""
     if "${" not in summary:
         return summary
-    from server.intents.declared._summaries import fill_in_summary  # only homes with such steps load this
+    from server.intents.declared._previews.summaries import fill_in_summary  # only homes with such steps load this
 
     return fill_in_summary(summary, arguments)
 

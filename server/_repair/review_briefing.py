@@ -24,7 +24,7 @@ from execution.views.titles import shorten_title
 from server._history.lookup import find_status
 from server._repair.review_answers import is_about_rollback, question_of, without_step_name
 from server.installation import Installation
-from server.intents.declared._summaries import fill_in_summary
+from server.intents.declared._previews.summaries import fill_in_summary
 
 _EXCERPT_CHARS_MAX: Final = 160
 _NAMED_MAX: Final = 3

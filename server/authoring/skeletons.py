@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import tomlkit
 
 from execution.api.model import RESERVED_ARGUMENTS, REVISION
-from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._schemas.json_schema import JsonSchema
 from server.intents.declared.schema import InvalidDeclaration
 
 if TYPE_CHECKING:

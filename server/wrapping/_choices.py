@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from execution.core.events import canonical
 from server.authoring.workspace import usage_error
-from server.intents.declared._schema_changes import in_reviewed_order
+from server.intents.declared._schemas.changes import in_reviewed_order
 from server.intents.declared.history import text_digest
 from server.intents.declared.schema import suggest_spelling
 from server.wrapping._source import SourceTool

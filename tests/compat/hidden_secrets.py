@@ -7,9 +7,13 @@ from adapters._database.privacy.credentials import Masker
 from adapters._database.privacy.secret_names import looks_secret
 from execution.api._titles import tool_title
 from remit import Secrecy, judge_values, mask_credentials
-from server.intents.declared._stored_values import stored_instead
 from server.wrapping._environment import looks_secret as is_secret_variable
 from server.wrapping._url_secrets import _split_url
+
+try:
+    from server.intents.declared._responses.stored_values import stored_instead
+except ModuleNotFoundError:  # in a release up to 0.9.0
+    from server.intents.declared._stored_values import stored_instead
 
 NAMES = """
 password passwd passphrase pwd pin otp cvv key keys token tokens secret secrets credentials auth authorization

@@ -15,7 +15,7 @@ from execution.core._calls.readings import Reading
 from server.intents._pairs.table import PairTable, Tool
 from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.references import is_empty, plain_name, snake_case
-from server.intents.declared._schema_fields import FieldPath, SchemaField, schema_fields
+from server.intents.declared._schemas.fields import FieldPath, SchemaField, schema_fields
 from server.intents.declared.expressions import (
     BadValue,
     Expression,

@@ -37,9 +37,9 @@ from server.intents._pairs.table import Tool
 from server.intents._pairs.undo_binding import PairedUndoBinding
 from server.intents._pairs.watch import NOT_READABLE, PLANNED, PairWatch, readings_of
 from server.intents._pairs.write import Prepare, changed_since_page, prepare_write
-from server.intents.declared._call_warnings import with_warnings
-from server.intents.declared._current import CHANGED_MESSAGE
-from server.intents.declared._watch import CHANGED
+from server.intents.declared._objects.watch import CHANGED
+from server.intents.declared._previews.call_warnings import with_warnings
+from server.intents.declared._previews.current import CHANGED_MESSAGE
 
 _MESSAGES: Final = {
     NOT_READABLE: "Remit could not read the object again, so it cannot tell whether someone has changed it.",

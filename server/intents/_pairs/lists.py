@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
-from server.intents.declared._envelopes import PagingEnvelope
 from server.intents.declared._fields.references import HANDLE_KEYS, ID_KEYS, plain_name, values_at
-from server.intents.declared._partial_lists import announces_more
+from server.intents.declared._objects.partial_lists import announces_more
+from server.intents.declared._responses.envelopes import PagingEnvelope
 
 _DEPTH_MAX: Final = 4
 

@@ -16,7 +16,7 @@ from server.intents._pairs.reports import CONTENT_NAMES, Report, read_report
 from server.intents.declared._fields.references import ID_KEYS, identity_of, is_empty, plain_name, snake_case, values_at
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.values import WrittenField
-from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared._schemas.fields import FieldPath
 from server.intents.declared.expressions import BadValue, evaluate
 
 FIELD_GROUPS: Final = ("fields", "attributes", "properties")

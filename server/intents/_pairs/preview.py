@@ -36,8 +36,8 @@ from server.intents._pairs.surroundings import location_labels
 from server.intents._pairs.unsent import diff_sides, unsent_notes
 from server.intents._pairs.watch import PLANNED, PairWatch, not_readable
 from server.intents.declared._fields.references import plain_name, title_of, values_at
-from server.intents.declared._outlook import outlook_json
-from server.intents.declared._partial_lists import PartialList
+from server.intents.declared._objects.partial_lists import PartialList
+from server.intents.declared._previews.outlook import outlook_json
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.operations import DeclaredContext
 

@@ -28,8 +28,8 @@ from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.members import has_kept_members, has_sent_members, is_explained_by_merge, omissions
 from server.intents.declared._fields.merges import merge_result
 from server.intents.declared._fields.references import is_empty
-from server.intents.declared._renames import RENAMED
-from server.intents.declared._stored_values import is_withheld, stored_text
+from server.intents.declared._objects.renames import RENAMED
+from server.intents.declared._responses.stored_values import is_withheld, stored_text
 from server.intents.declared.operations import DeclaredContext
 
 

@@ -15,8 +15,8 @@ from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.references import is_empty, plain_name, snake_case
 from server.intents.declared._fields.times import DATE
 from server.intents.declared._fields.values import WrittenField
-from server.intents.declared._renames import MAY_RENAME
-from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared._objects.renames import MAY_RENAME
+from server.intents.declared._schemas.fields import FieldPath
 from server.intents.declared.expressions import nested_strings
 
 _CUT_CHARS_MIN: Final = 80

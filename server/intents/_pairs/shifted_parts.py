@@ -19,7 +19,7 @@ from execution.store._commands import registry
 from execution.store._commands.saved_values import calls_while_waiting, load_saved_values
 from execution.store.connection import Connection
 from server.intents._pairs.state import NAME, ObjectState
-from server.intents.declared._watch import CHANGED
+from server.intents.declared._objects.watch import CHANGED
 from server.intents.declared.operations import DeclaredContext
 
 

@@ -14,7 +14,7 @@ from server.intents.declared._fields.references import identity_of, is_empty, pl
 from server.intents.declared._fields.steady import steady
 from server.intents.declared._fields.times import parse_time
 from server.intents.declared._fields.values import WrittenField
-from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared._schemas.fields import FieldPath
 
 _KEYWORD: Final = re.compile(r"\S{1,40}( [A-Z]\S{0,20})?")
 """One word, or two in capitals such as "Won't Do"."""

@@ -28,7 +28,7 @@ from server.intents.declared._fields.references import (
 )
 from server.intents.declared._fields.steady import embeds_others, steady, without_relative_times
 from server.intents.declared._fields.values import WrittenField
-from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared._schemas.fields import FieldPath
 from server.intents.declared.expressions import BadValue, evaluate
 
 ROUND_TRIP: Final = "round_trip"

@@ -7,7 +7,7 @@ from typing import Any, Literal, Protocol
 
 from pydantic import Field, ValidationError
 
-from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._schemas.json_schema import JsonSchema
 from server.intents.declared.schema import (
     Declaration,
     DeclarationTable,

@@ -24,8 +24,8 @@ from server.intents._pairs.responses import NotShown, ReadFailed, find_object
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.table import Tool
 from server.intents._pairs.terms import Terms
-from server.intents.declared._partial_lists import PartialList, partial_inner_list, partial_list
-from server.intents.declared._watch import CHANGED
+from server.intents.declared._objects.partial_lists import PartialList, partial_inner_list, partial_list
+from server.intents.declared._objects.watch import CHANGED
 from server.intents.declared.expressions import BadValue, split_template
 from server.intents.declared.models import settings_scope
 from server.intents.declared.operations import DeclaredContext

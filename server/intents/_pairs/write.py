@@ -14,7 +14,7 @@ from server.intents._pairs.responses import NotShown
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PairWatch, not_readable
 from server.intents.declared._fields.labels import listed
-from server.intents.declared._watch import CHANGED
+from server.intents.declared._objects.watch import CHANGED
 from server.intents.declared.operations import DeclaredContext
 
 Prepare = Callable[[DeclaredContext], Awaitable[Prepared]]

@@ -7,7 +7,7 @@ from typing import Any
 from execution.api._compare import own_result
 from execution.api.model import Check, Context, Result
 from execution.catalog import UndoOutlook
-from server.intents.declared._outlook import outlook_field
+from server.intents.declared._previews.outlook import outlook_field
 
 
 def replaces_nothing(note: str) -> Check:

@@ -35,8 +35,8 @@ from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.repeats import with_repeats
 from server.intents._wrapped.session_guard import session_state
 from server.intents._wrapped.undeclared import split_undeclared
-from server.intents.declared._tool_updates import ReviewedTools
-from server.intents.declared._watch_preview import needs_preview
+from server.intents.declared._previews.watch_preview import needs_preview
+from server.intents.declared._schemas.tool_updates import ReviewedTools
 from server.intents.declared.expressions import BadValue, render_text, root_names
 from server.intents.declared.history import text_digest
 from server.intents.declared.loader import _build_intent

@@ -22,7 +22,7 @@ from server.intents._wrapped.switches import switches_context
 from server.intents._wrapped.toml_text import toml_lines
 from server.intents._wrapped.undeclared import split_undeclared
 from server.intents.declared import history, schema
-from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._schemas.json_schema import JsonSchema
 from server.intents.declared.expressions import Reference
 from server.intents.declared.loader import _parse_declaration, syntax_fix
 from server.intents.declared.schema import Declaration, InvalidDeclaration, require, suggest_spelling

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from _remit.error_codes import ErrorCode
 from execution.core.outcomes import Unprepared
 from server.intents._wrapped.file import WrappedTool
-from server.intents.declared._schema_changes import keeps_arguments
+from server.intents.declared._schemas.changes import keeps_arguments
 from server.intents.declared.schema import CallTable
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnection, SystemConnections
 

@@ -20,7 +20,7 @@ from execution.core.outcomes import Absent, Present
 from execution.ports import Ports
 from execution.proposal import Proposal
 from server.intents._wrapped.file import STEP, WrappedTool
-from server.intents.declared._watch import DeclaredWatch, comparable, keep_written_fields, missing_value
+from server.intents.declared._objects.watch import DeclaredWatch, comparable, keep_written_fields, missing_value
 from server.intents.declared.expressions import BadValue, evaluate, render_templates, template_references
 from server.intents.declared.models import ToolArguments
 from server.intents.declared.operations import DeclaredContext, _expression_scope

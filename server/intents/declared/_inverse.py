@@ -13,10 +13,10 @@ from execution.api.model import Compensation
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_state
 from execution.engine._rollback_promises import NOT_READ, Footprint
-from server.intents.declared._declared_changes import named_changes, value_change, watched_changes
-from server.intents.declared._renames import RENAMED, has_left_path
-from server.intents.declared._undo_nulls import with_earlier_nulls
-from server.intents.declared._watch import DeclaredWatch, missing_value
+from server.intents.declared._objects.changes import named_changes, value_change, watched_changes
+from server.intents.declared._objects.renames import RENAMED, has_left_path
+from server.intents.declared._objects.watch import DeclaredWatch, missing_value
+from server.intents.declared._requests.undo_nulls import with_earlier_nulls
 from server.intents.declared.expressions import (
     BadValue,
     Scope,

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlencode
 
-from server.intents.declared._bodies import encode_body, encode_json, json_body
+from server.intents.declared._requests.bodies import encode_body, encode_json, json_body
 from server.intents.declared.expressions import (
     BadValue,
     Expression,

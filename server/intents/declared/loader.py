@@ -23,10 +23,10 @@ from execution.api._watch import WatchedIntent
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Step, secret_fields
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
-from server.intents.declared._call_warnings import undo_warning_checks
-from server.intents.declared._current import current_check
 from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._watch import DeclaredWatch
+from server.intents.declared._objects.watch import DeclaredWatch
+from server.intents.declared._previews.call_warnings import undo_warning_checks
+from server.intents.declared._previews.current import current_check
 from server.intents.declared.expressions import BadValue, condition_holds, render_text
 from server.intents.declared.messages import MESSAGES
 from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model, settings_scope
@@ -184,7 +184,7 @@ def _media_arguments(declaration: Declaration, *, is_wrapped: bool) -> MediaArgu
         return None
     from execution.api._media import MediaArguments  # only such intents load this
     from server.intents.declared._limits import argument_limits
-    from server.intents.declared._media import upload_names
+    from server.intents.declared._requests.media import upload_names
 
     return MediaArguments(
         pictures=pictures,
@@ -238,7 +238,7 @@ def _build_steps(declaration: Declaration) -> Iterator[Step]:
 
 def _steps_for_pictures(table: schema.StepTable, step: Step) -> Iterator[Step]:
     """A saga's steps are fixed, so it has one for each possible picture, and a command plans those that it needs."""
-    from server.intents.declared._media import inline_uploads, upload_names  # only such intents load this
+    from server.intents.declared._requests.media import inline_uploads, upload_names  # only such intents load this
 
     @lru_cache(maxsize=1)
     def uploads_in(html: str) -> dict[str, str]:

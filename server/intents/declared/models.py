@@ -24,8 +24,8 @@ from pydantic import (
 
 from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
-from server.intents.declared._bodies import check_body
-from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._requests.bodies import check_body
+from server.intents.declared._schemas.json_schema import JsonSchema
 from server.intents.declared.encoding import (
     check_nothing_vanishes,
     check_url_length,

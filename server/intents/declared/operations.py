@@ -29,10 +29,10 @@ from execution.core.outcomes import (
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
-from server.intents.declared._bodies import ASCII_JSON
-from server.intents.declared._jobs import JobProgress, JobRules, starts_job
 from server.intents.declared._probes import is_up
-from server.intents.declared._undo_nulls import with_earlier_nulls
+from server.intents.declared._requests.bodies import ASCII_JSON
+from server.intents.declared._requests.undo_nulls import with_earlier_nulls
+from server.intents.declared._responses.jobs import JobProgress, JobRules, starts_job
 from server.intents.declared.expressions import (
     UNORDERED,
     BadValue,
@@ -98,11 +98,11 @@ class DeclaredOperation:
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
         write, scope = self.write, self._template_variables(ctx)
         if self.declaration.arguments_of_type("picture"):
-            from server.intents.declared._media import with_files  # only such intents load this
+            from server.intents.declared._requests.media import with_files  # only such intents load this
 
             scope = await with_files(self.declaration, write, ctx, scope)
         if any(step.each_picture for step in self.declaration.steps):
-            from server.intents.declared._media import with_inline_pictures
+            from server.intents.declared._requests.media import with_inline_pictures
 
             scope = await with_inline_pictures(self.declaration, self.step, ctx, scope)
         connection = ctx.client[self.declaration.system_of(write, self.step)]
@@ -282,7 +282,7 @@ async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredCo
     result = result_of(check.result, scope, check.name, secrets_of(ctx.settings))
     if check.html is None:
         return result
-    from server.intents.declared._media import stored_article  # only such intents load this
+    from server.intents.declared._requests.media import stored_article  # only such intents load this
 
     return replace(result, data={**result.data, **await stored_article(check, ctx, scope)})
 

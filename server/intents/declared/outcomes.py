@@ -19,8 +19,8 @@ from execution.core._calls.media import ToolOutput
 from execution.core._calls.read_back import ACCEPTED_FIELD, REMARK
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
-from server.intents.declared import _jobs
-from server.intents.declared._stored_values import dropped_by_response
+from server.intents.declared._responses import jobs
+from server.intents.declared._responses.stored_values import dropped_by_response
 from server.intents.declared.expressions import (
     BadValue,
     Scope,
@@ -95,7 +95,7 @@ def _success_outcome(
     write: WriteTable, outcome: str, scope: Scope, secrets: Collection[str]
 ) -> Landed | Refused | Lost:
     if outcome == "success" and not (write.lookup or write.success):  # the response is the only evidence
-        if _jobs.starts_job(write, scope["status"]) and _jobs.has_failed(scope["item"]):
+        if jobs.starts_job(write, scope["status"]) and jobs.has_failed(scope["item"]):
             return Refused(failure=FailureClass.BUSINESS, code="failed")
         if "id" in write.result and evaluate(write.result["id"], scope) in (None, ""):
             return Lost(code="result_id_missing")
@@ -168,7 +168,7 @@ def _hides_error(write: WriteTable, system: SystemTable, response: CallResponse)
         return True
     if response.status is None or isinstance(write, ToolStepTable):
         return looks_like_error(response.text, response.body)
-    if _jobs.starts_job(write, response.status):
+    if jobs.starts_job(write, response.status):
         return False  # its status describes the job
     return isinstance(response.body, dict) and looks_like_error("", response.body)
 

@@ -12,7 +12,7 @@ from adapters.upstream.calls import DeclaredRequest as DeclaredRequest
 from adapters.upstream.calls import RequestSender as RequestSender
 
 if TYPE_CHECKING:
-    from server.intents.declared._tool_updates import ReviewedTools
+    from server.intents.declared._schemas.tool_updates import ReviewedTools
 
 
 @dataclass(frozen=True, kw_only=True)

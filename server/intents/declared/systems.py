@@ -26,8 +26,8 @@ from execution.core.outcomes import FailureClass, WriteOutcome
 from execution.core.request import Prepared
 from server.configuration.loader import ConfigSecret
 from server.intents.declared import history
-from server.intents.declared._schema_changes import fits_both_schemas
-from server.intents.declared._tool_updates import CallUpdates
+from server.intents.declared._schemas.changes import fits_both_schemas
+from server.intents.declared._schemas.tool_updates import CallUpdates
 from server.intents.declared.encoding import build_request, render_url
 from server.intents.declared.expressions import BadValue, Scope, render_templates, render_text, template_references
 from server.intents.declared.messages import SIGN_IN_NEEDED

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from execution.api._secrets.names import is_credential_header
 from server.intents.declared import schema
-from server.intents.declared._filesystem import PROBES
+from server.intents.declared._objects.filesystem import PROBES
 from server.intents.declared.expressions import (
     Expression,
     Reference,

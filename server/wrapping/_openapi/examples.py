@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final
 
-from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared._schemas.json_schema import JsonSchema
 from server.intents.declared.schema import InvalidDeclaration
 from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.operations import ApiOperation

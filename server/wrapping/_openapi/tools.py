@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from execution.api._secrets.names import is_credential_header
 from execution.api._titles import default_title
-from server.intents.declared._bodies import OPTIONAL_JSON
+from server.intents.declared._requests.bodies import OPTIONAL_JSON
 from server.wrapping._openapi.conditions import precondition_keys
 from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.examples import body_doubt

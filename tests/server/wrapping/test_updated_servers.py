@@ -8,7 +8,7 @@ import pytest
 
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.intents.declared._schema_changes import keeps_arguments, keeps_results
+from server.intents.declared._schemas.changes import keeps_arguments, keeps_results
 from server.intents.ports import worker_systems
 from tests.server.wrapping.profiled import approved, serving, undo
 from tests.testbeds.flags_mcp import DIFF_AND_UNDO, TEXT, Flags, record

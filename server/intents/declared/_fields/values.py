@@ -23,7 +23,7 @@ from server.intents.declared._fields.references import (
 )
 from server.intents.declared._fields.steady import identities, is_content, is_unordered, steady
 from server.intents.declared._fields.times import is_same_time
-from server.intents.declared._schema_fields import FieldPath
+from server.intents.declared._schemas.fields import FieldPath
 
 NOT_SENT: Final = "(not sent: the server keeps or resets it)"
 _KEYWORDS: Final = re.compile(r"(.*_)?(state|status|priority|visibility|type|colou?r)")

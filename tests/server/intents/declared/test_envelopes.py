@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from remit import Secret
 from remit.testing import Harness
-from server.intents.declared import _bodies
+from server.intents.declared._requests import bodies as requests_bodies
 from server.intents.declared.loader import parse_declared_intent
 from tests.support.intents.http import DOCS, POST, POST_KEY, one_step
 
@@ -76,11 +76,13 @@ async def test_a_request_that_was_first_sent_with_escapes_is_resent_with_the_sam
     step = POST + 'json = { title = "${args.ref}" }\nidempotency_header = "Idempotency-Key"'
 
     def respond_and_upgrade(request):
-        monkeypatch.setattr(_bodies, "ASCII_JSON", marker)
+        monkeypatch.setattr(requests_bodies, "ASCII_JSON", marker)
         return 200, {"id": 1}
 
-    marker = _bodies.ASCII_JSON
-    monkeypatch.setattr(_bodies, "ASCII_JSON", "args")  # every scope has this key, so JSON is escaped as in 0.8.0
+    marker = requests_bodies.ASCII_JSON
+    monkeypatch.setattr(
+        requests_bodies, "ASCII_JSON", "args"
+    )  # every scope has this key, so JSON is escaped as in 0.8.0
     api.routes["POST /things"] = respond_and_upgrade
     async with one_step(api, step) as h:
         h.crash_after("make")

@@ -13,8 +13,8 @@ from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.readings import Readings
 from execution.core.events import canonical
 from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._partial_lists import PageReading
-from server.intents.declared._renames import MAY_RENAME, may_rename
+from server.intents.declared._objects.partial_lists import PageReading
+from server.intents.declared._objects.renames import MAY_RENAME, may_rename
 from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import Declaration

@@ -12,10 +12,10 @@ from execution.api.redaction import secrets_of
 from execution.core._calls.read_back import DIFFERS, NOTICE, READ_BACK
 from execution.core._calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
-from server.intents.declared._filesystem import FileInspector
-from server.intents.declared._partial_lists import PageReading, partial_list
-from server.intents.declared._renames import RENAMED, has_left_path
-from server.intents.declared._stored_values import not_stored, stored_instead
+from server.intents.declared._objects.filesystem import FileInspector
+from server.intents.declared._objects.partial_lists import PageReading, partial_list
+from server.intents.declared._objects.renames import RENAMED, has_left_path
+from server.intents.declared._responses.stored_values import not_stored, stored_instead
 from server.intents.declared.expressions import (
     UNORDERED,
     BadValue,

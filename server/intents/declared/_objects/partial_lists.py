@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
 from execution.core._calls.readings import Reading
-from server.intents.declared._envelopes import PagingEnvelope
+from server.intents.declared._responses.envelopes import PagingEnvelope
 from server.intents.declared.paging import _NEXT_LINK
 from server.intents.declared.schema import CallTable
 

@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from execution.core.events import canonical
-from server.intents.declared._json_schema import JsonSchema
-from server.intents.declared._schema_fields import schema_fields
+from server.intents.declared._schemas.fields import schema_fields
+from server.intents.declared._schemas.json_schema import JsonSchema
 
 _NO_DEFAULT: Final = object()
 _UNORDERED_KEYWORDS: Final = ("required", "enum", "type", "anyOf", "oneOf", "allOf")

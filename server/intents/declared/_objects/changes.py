@@ -11,7 +11,7 @@ from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Reading
 from execution.text._lost_text import describe_loss
-from server.intents.declared._watch import object_name
+from server.intents.declared._objects.watch import object_name
 from server.intents.declared.expressions import BadValue, Scope, evaluate
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import CurrentValueTable, Declaration

@@ -11,7 +11,7 @@ from jmespath.functions import Functions, signature
 
 from adapters.upstream.responses import parse_json
 from execution.core.events import canonical
-from server.intents.declared._file_edits import apply_file_edits
+from server.intents.declared._functions.file_edits import apply_file_edits
 
 _SAME_PATH_TWICE: Final = re.compile(r"diff --git a/(.+) b/\1")
 

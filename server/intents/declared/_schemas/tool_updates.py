@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from adapters.upstream.responses import CallResponse, parse_json
 from server.intents.declared import history
-from server.intents.declared._schema_changes import fits_both_schemas, keeps_arguments, keeps_results
+from server.intents.declared._schemas.changes import fits_both_schemas, keeps_arguments, keeps_results
 from server.intents.declared.schema import CallTable, UndoTable
 
 if TYPE_CHECKING:

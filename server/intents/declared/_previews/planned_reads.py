@@ -10,7 +10,7 @@ from execution.core._calls.refusals import TWO_SPELLINGS
 from execution.core._plans.planned_objects import PlannedObjects, Untouched
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared
-from server.intents.declared._watch import DeclaredWatch, object_name
+from server.intents.declared._objects.watch import DeclaredWatch, object_name
 from server.intents.declared.expressions import Scope
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import CurrentValueTable, Declaration

@@ -21,12 +21,9 @@ from execution.core._plans.same_finding import is_same_result
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
-from server.intents.declared._call_warnings import with_warnings
-from server.intents.declared._declared_changes import changes_field, merge_caution, named_changes, value_change
-from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
-from server.intents.declared._partial_lists import PageReading, partial_list
-from server.intents.declared._planned_reads import planned_objects, read_as_planned
-from server.intents.declared._watch import (
+from server.intents.declared._objects.changes import changes_field, merge_caution, named_changes, value_change
+from server.intents.declared._objects.partial_lists import PageReading, partial_list
+from server.intents.declared._objects.watch import (
     CHANGED,
     DeclaredWatch,
     PartialReading,
@@ -34,7 +31,14 @@ from server.intents.declared._watch import (
     keep_written_fields,
     object_name,
 )
-from server.intents.declared._watch_preview import needs_preview, note_affected_objects, preview_watched_objects
+from server.intents.declared._previews.call_warnings import with_warnings
+from server.intents.declared._previews.outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
+from server.intents.declared._previews.planned_reads import planned_objects, read_as_planned
+from server.intents.declared._previews.watch_preview import (
+    needs_preview,
+    note_affected_objects,
+    preview_watched_objects,
+)
 from server.intents.declared.expressions import (
     BadValue,
     Scope,

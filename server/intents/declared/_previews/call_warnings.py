@@ -12,8 +12,8 @@ from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._plans.undo_projection import active_undo_projection
 from execution.text._plurals import list_first
 from execution.views.titles import shorten_title
-from server.intents.declared._planned_reads import present_name, with_other_object
-from server.intents.declared._watch import DeclaredWatch, object_name
+from server.intents.declared._objects.watch import DeclaredWatch, object_name
+from server.intents.declared._previews.planned_reads import present_name, with_other_object
 from server.intents.declared.expressions import Scope, condition_holds, evaluate
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import Declaration, WarningTable

@@ -16,10 +16,10 @@ from execution.core._calls.readings import Reading
 from execution.core._plans.planned_objects import PlannedObjects
 from execution.core._plans.projection import active_projection
 from execution.views.titles import shorten_title
-from server.intents.declared._declared_changes import changes_field, moves_of, watched_changes
-from server.intents.declared._outlook import UNKNOWN_STATE, UNSEEN, outlook_field, outlook_fields
-from server.intents.declared._planned_reads import planned_objects, present_name, read_as_planned
-from server.intents.declared._watch import DeclaredWatch, as_saved, object_name
+from server.intents.declared._objects.changes import changes_field, moves_of, watched_changes
+from server.intents.declared._objects.watch import DeclaredWatch, as_saved, object_name
+from server.intents.declared._previews.outlook import UNKNOWN_STATE, UNSEEN, outlook_field, outlook_fields
+from server.intents.declared._previews.planned_reads import planned_objects, present_name, read_as_planned
 from server.intents.declared.expressions import Scope, evaluate
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import Declaration

@@ -1,0 +1,1 @@
+"""Functions that a declaration's expressions can call."""

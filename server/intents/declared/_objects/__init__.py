@@ -1,0 +1,1 @@
+"""Reads the objects that a declared call changes, and lists the changes."""

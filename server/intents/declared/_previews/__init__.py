@@ -1,0 +1,1 @@
+"""What the approver sees of a declared call: its diff, its warnings and whether it can be undone."""

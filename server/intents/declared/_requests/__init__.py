@@ -1,0 +1,1 @@
+"""Builds the bodies of declared requests."""

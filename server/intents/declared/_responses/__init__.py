@@ -1,0 +1,1 @@
+"""Interprets what a system has returned: paged lists, jobs and stored values."""
