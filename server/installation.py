@@ -159,9 +159,9 @@ class Installation:
         from execution.admission._withdrawals import Withdrawals
         from server._permissions.operators import ConfiguredOperators, known_operators
         from server._permissions.person_limits import PersonLimits
-        from server.agent_api._plans import plan_offers
-        from server.agent_api._reads import ReadService
-        from server.agent_api._undo import UndoAuthorizer, undo_offers
+        from server.agent_api._proposals.plans import plan_offers
+        from server.agent_api._proposals.undo import UndoAuthorizer, undo_offers
+        from server.agent_api._queries.reads import ReadService
         from server.agent_api._wrapped import wrapped_offers, wrapped_queries
         from server.agent_api.gateway import Gateway
         from server.agent_api.offers import propose_tools_for

@@ -1612,7 +1612,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "drawn": "format_scoreboard",
     },
     "server.demo.story": {"Outcome": "DemoOutcome", "conclude": "print_scoreboard", "tell": "run_publishing_demo"},
-    "server.agent_api._undo": {"UndoAuthorizer.authorize": "remit._compat.signatures:authorize_undo"},
+    "server.agent_api._proposals.undo": {"UndoAuthorizer.authorize": "remit._compat.signatures:authorize_undo"},
     "server.doctor": {
         "Report": "server.doctor.report:DoctorReport",
         "at_start": "startup_checks",

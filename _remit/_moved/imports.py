@@ -234,7 +234,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.agent_api.tools": (
         "remit._compat.proposals:is_undo_request",
-        "server.agent_api._waiting:next_wait_advice",
+        "server.agent_api._texts.waiting:next_wait_advice",
         "server.agent_api._wrapped:normalize_options",
         "server.agent_api.results:untrusted_fields",
     ),

@@ -9,8 +9,8 @@ from execution.catalog import Catalog
 from execution.ports import Ports, Severity, Symptom
 from execution.proposal import Proposal
 from execution.views._conditions import Condition
+from server.agent_api._proposals.undo import UndoAuthorizer
 from server.agent_api._requests import UndoCall
-from server.agent_api._undo import UndoAuthorizer
 from server.agent_api.callers import Caller
 from server.agent_api.gateway import AuthorizedProposal
 from server.doctor import _connectors

@@ -12,7 +12,7 @@ from execution.api.user_code import UserCodeError
 from execution.core._calls.tools import TABLE_LOOKUP
 from execution.core.outcomes import Unprepared
 from server._previews.dry_runs import read_for_operator
-from server.agent_api._dry_runs import DryRun, NotRead
+from server.agent_api._proposals.dry_runs import DryRun, NotRead
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 

@@ -12,7 +12,7 @@ from execution.ports._reads import ReadFailed
 from execution.store._fleet import workers
 from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
-from server.agent_api._dry_runs import DryRun, NotRead
+from server.agent_api._proposals.dry_runs import DryRun, NotRead
 from server.installation import Installation
 
 _POLL_S: Final = 0.05

@@ -25,8 +25,8 @@ from server._repair.proposals import (
     publication_to_withdraw,
 )
 from server.agent_api import request
-from server.agent_api._dry_runs import checked_preview
-from server.agent_api._plans import plan_offers
+from server.agent_api._proposals.dry_runs import checked_preview
+from server.agent_api._proposals.plans import plan_offers
 from server.agent_api._requests import PlanCall, ProposalCall
 from server.agent_api._wrapped import wrapped_offers
 from server.agent_api.errors import GatewayRefused

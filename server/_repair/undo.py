@@ -26,7 +26,7 @@ from server._history.lookup import saga_of
 from server._permissions.operators import known_operators
 from server._permissions.policy import require
 from server._repair.proposals import explain_intake_refusals, propose, require_other_approver
-from server.agent_api._unpublish import takes_post_down
+from server.agent_api._articles.unpublish import takes_post_down
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation

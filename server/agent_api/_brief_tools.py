@@ -9,9 +9,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from server.agent_api import _undo
-from server.agent_api._plans import PlanTool
-from server.agent_api._reason import with_reason
+from server.agent_api._proposals import undo
+from server.agent_api._proposals.plans import PlanTool
+from server.agent_api._proposals.reason import with_reason
 from server.agent_api._wrapped import PROPOSES, WrappedProposeTool, WrappedQueryTool
 from server.agent_api.offers import QUERY, ProposeTool, ToolText
 
@@ -50,8 +50,8 @@ def brief_texts(
 
 def _undo_name(names: Collection[str]) -> str:
     """Remit's tool takes a prefix if an intent has its name."""
-    prefixed = f"remit_{_undo.NAME}"
-    return prefixed if prefixed in names else _undo.NAME
+    prefixed = f"remit_{undo.NAME}"
+    return prefixed if prefixed in names else undo.NAME
 
 
 def _usual_options(text: ToolText) -> list[str]:

@@ -19,8 +19,8 @@ from execution import catalog
 from execution.catalog import ServerTool
 from execution.core._calls.tools import dry_run_name
 from execution.proposal import IntakeRefused
-from server.agent_api._instructions import WRAPPED_TOO as WRAPPED_TOO
 from server.agent_api._requests import ListedCall, PlanCall
+from server.agent_api._texts.instructions import WRAPPED_TOO as WRAPPED_TOO
 from server.agent_api.arguments import (
     check_nesting,
     explain_validation_error,

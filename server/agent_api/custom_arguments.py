@@ -12,7 +12,7 @@ from typing import Any, Final
 from pydantic import BaseModel, Field, ValidationError
 
 from execution.api.user_code import UserCodeError, catch_user_errors
-from server.agent_api._nullable import nullable
+from server.agent_api._texts.nullable import nullable
 from server.agent_api.arguments import (
     Preview,
     RepeatOf,

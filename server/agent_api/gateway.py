@@ -34,7 +34,7 @@ from execution.store._commands.registry import PageCursor, RootFilter
 from execution.store.errors import StoreError
 from execution.store.rate_limits import SharedRates
 from server.agent_api._advice.bots import invalid_token_refusal, with_bot_advice
-from server.agent_api._unpublish import check_may_unpublish
+from server.agent_api._articles.unpublish import check_may_unpublish
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller
 from server.agent_api.errors import (

@@ -10,18 +10,18 @@ from typing import Any, Final, TypeVar
 from capabilities.details import GrantAction, grant_action_named
 from execution import catalog
 from execution.proposal import IntakeRefused, Proposal
-from server.agent_api._editing import ArticleEditing, Editing
-from server.agent_api._instructions import GENERAL_INSTRUCTIONS as GENERAL_INSTRUCTIONS
-from server.agent_api._instructions import INSTRUCTIONS as INSTRUCTIONS
-from server.agent_api._instructions import SERVICES_TOO as SERVICES_TOO
+from server.agent_api._articles.editing import ArticleEditing, Editing
 from server.agent_api._requests import ProposalCall as ProposalCall
 from server.agent_api._requests import ToolRequest
-from server.agent_api._tool_texts import PROPOSE as PROPOSE
-from server.agent_api._tool_texts import PROVISION as PROVISION
-from server.agent_api._tool_texts import QUERY as QUERY
-from server.agent_api._tool_texts import QUERY_WITHOUT_SITES as QUERY_WITHOUT_SITES
-from server.agent_api._tool_texts import ToolText as ToolText
-from server.agent_api._tool_texts import publish_schema
+from server.agent_api._texts.instructions import GENERAL_INSTRUCTIONS as GENERAL_INSTRUCTIONS
+from server.agent_api._texts.instructions import INSTRUCTIONS as INSTRUCTIONS
+from server.agent_api._texts.instructions import SERVICES_TOO as SERVICES_TOO
+from server.agent_api._texts.tool_texts import PROPOSE as PROPOSE
+from server.agent_api._texts.tool_texts import PROVISION as PROVISION
+from server.agent_api._texts.tool_texts import QUERY as QUERY
+from server.agent_api._texts.tool_texts import QUERY_WITHOUT_SITES as QUERY_WITHOUT_SITES
+from server.agent_api._texts.tool_texts import ToolText as ToolText
+from server.agent_api._texts.tool_texts import publish_schema
 from server.agent_api.arguments import (
     ProposeProvisioning,
     ProposePublish,

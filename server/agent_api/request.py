@@ -18,9 +18,9 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal
 from execution.sagas.provisioning.plan import SERVICE
-from server.agent_api._edit_request import with_edit
-from server.agent_api._featured_image import with_featured_image
-from server.agent_api._unpublish import unpublish_proposal
+from server.agent_api._articles.edit_request import with_edit
+from server.agent_api._articles.featured_image import with_featured_image
+from server.agent_api._articles.unpublish import unpublish_proposal
 from server.agent_api.arguments import ProposeProvisioning, ProposePublish, StrictArguments
 from server.agent_api.errors import GatewayRefused, refusal_error, standard_refusal
 

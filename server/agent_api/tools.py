@@ -32,21 +32,32 @@ from execution.views._change_requests import NO_REASON
 from execution.views._same_object import warnings_for_agent
 from server.agent_api._advice.access_notes import AccessNotes
 from server.agent_api._brief_tools import brief_texts
-from server.agent_api._duplicates import as_duplicate
-from server.agent_api._own_results import later_page, with_results
-from server.agent_api._plans import PlanTool, authorize_plan
-from server.agent_api._publish_call import publish_call
-from server.agent_api._read_arguments import normalize_read
-from server.agent_api._reads import ReadService
-from server.agent_api._reason import has_own_reason, parse_reason, with_reason
-from server.agent_api._recurring_calls import RecurringCalls
-from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
-from server.agent_api._request_ids import chosen_request_id, has_own_request_id, parse_request_id, with_request_id
+from server.agent_api._proposals.plans import PlanTool, authorize_plan
+from server.agent_api._proposals.publish_call import publish_call
+from server.agent_api._proposals.reason import has_own_reason, parse_reason, with_reason
+from server.agent_api._proposals.request_ids import (
+    chosen_request_id,
+    has_own_request_id,
+    parse_request_id,
+    with_request_id,
+)
+from server.agent_api._proposals.undo import UndoAuthorizer, Withdrawn, withdrawal_note, withdrawal_preview
+from server.agent_api._queries.own_results import later_page, with_results
+from server.agent_api._queries.read_arguments import normalize_read
+from server.agent_api._queries.reads import ReadService
+from server.agent_api._queries.site_queries import SiteQueries
+from server.agent_api._repeats.duplicates import as_duplicate
+from server.agent_api._repeats.recurring_calls import RecurringCalls
+from server.agent_api._repeats.repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
-from server.agent_api._server_instructions import instructions_left_out, joined_instructions
-from server.agent_api._site_queries import SiteQueries
-from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_note, withdrawal_preview
-from server.agent_api._waiting import UNATTENDED_WAIT_S, ContinueAsTask, DeliveredLinks, is_before_approval, next_step
+from server.agent_api._texts.server_instructions import instructions_left_out, joined_instructions
+from server.agent_api._texts.waiting import (
+    UNATTENDED_WAIT_S,
+    ContinueAsTask,
+    DeliveredLinks,
+    is_before_approval,
+    next_step,
+)
 from server.agent_api._wrapped import WRAPPED_TOO, WrappedProposeTool, WrappedQueryTool, server_instructions
 from server.agent_api.arguments import (
     REASON,
@@ -371,7 +382,7 @@ class GatewayTools:
         return await self._access_notes.add_to(status, authorized.capability.claims)
 
     async def _preview(self, authorized: AuthorizedProposal, call: IncomingToolCall) -> Preview:
-        from server.agent_api._dry_runs import checked_preview, read_for_agent
+        from server.agent_api._proposals.dry_runs import checked_preview, read_for_agent
 
         preview = await self._previewer.preview(authorized)
         if self.reads is None:

@@ -78,9 +78,9 @@ def _load(url: str, token_file: Path) -> _SavedToolList:
 
 def built_in_tools(token_file: Path) -> list[Tool]:
     """Offer publishing only if the token evidently has it. Listing grants nothing, so the token is not verified."""
-    from server.agent_api._reason import with_reason
-    from server.agent_api._request_ids import with_request_id
-    from server.agent_api._tool_texts import PROPOSE, QUERY, QUERY_WITHOUT_SITES  # slow, and seldom needed
+    from server.agent_api._proposals.reason import with_reason
+    from server.agent_api._proposals.request_ids import with_request_id
+    from server.agent_api._texts.tool_texts import PROPOSE, QUERY, QUERY_WITHOUT_SITES  # slow, and seldom needed
 
     with suppress(KeyFileError, CredentialError, ValueError, LookupError, TypeError):
         claims = json.loads(base64.urlsafe_b64decode(read_token(token_file).split(".")[1] + "=="))

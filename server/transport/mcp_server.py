@@ -26,8 +26,8 @@ from _remit.error_codes import ErrorCode
 from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import trace_context_to_store
-from server.agent_api._nullable import with_nullable_options
-from server.agent_api._waiting import ContinueAsTask
+from server.agent_api._texts.nullable import with_nullable_options
+from server.agent_api._texts.waiting import ContinueAsTask
 from server.agent_api.arguments import NESTING_MAX, QUERY_TOOL
 from server.agent_api.callers import Caller, TokenFile
 from server.agent_api.errors import GatewayRefused, Refusal, refusal_error, standard_refusal
@@ -38,7 +38,7 @@ from server.transport._tasks import Task, TaskSource, accepts_tasks, is_temporar
 from server.transport._token_wait import TokenWait
 
 if TYPE_CHECKING:
-    from server.agent_api._tool_texts import ToolText
+    from server.agent_api._texts.tool_texts import ToolText
     from server.agent_api.tools import GatewayTools, ToolResponse
 
 MESSAGE_BYTES_MAX: Final = 32 * 1024 * 1024

@@ -33,7 +33,7 @@ from _remit.error_codes import ErrorCode
 from _remit.tls import client_tls_context, context_without_trust
 from adapters.transport.network import Proxy, tls_context
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
-from server.agent_api._instructions import GENERAL_INSTRUCTIONS, WRAPPED_TOO
+from server.agent_api._texts.instructions import GENERAL_INSTRUCTIONS, WRAPPED_TOO
 from server.agent_api.arguments import QUERY_TOOL, REQUEST_ID_META_KEYS, UNTIL_DONE_S, WAIT_S_MAX
 from server.agent_api.callers import read_token
 from server.agent_api.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal, token_file_refusal

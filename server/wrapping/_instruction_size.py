@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from server._clients.moved_entries import wrapped_systems
-from server.agent_api._server_instructions import SERVERS_CHARS_MAX, servers_left_out
+from server.agent_api._texts.server_instructions import SERVERS_CHARS_MAX, servers_left_out
 from server.configuration.loader import Config
 
 

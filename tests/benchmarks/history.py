@@ -28,8 +28,8 @@ from execution.store._maintenance.diagnostics import used_bytes
 from execution.store._objects import name_index
 from server._history.names import resolve_id
 from server._rules.rules import list_rules
-from server.agent_api._earlier_edits import earlier_edits
-from server.agent_api._site_queries import _own_draft_id, _owning_article
+from server.agent_api._queries.earlier_edits import earlier_edits
+from server.agent_api._queries.site_queries import _own_draft_id, _owning_article
 from server.agent_api.tools import IncomingToolCall
 from server.console.app import console_app
 from server.jobs._name_index import index_next_batch

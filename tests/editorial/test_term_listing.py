@@ -2,7 +2,7 @@
 
 import pytest
 
-from server.agent_api._tool_texts import PROPOSE
+from server.agent_api._texts.tool_texts import PROPOSE
 from tests.e2e.real import fresh_name
 
 pytestmark = pytest.mark.services

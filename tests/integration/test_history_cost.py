@@ -28,7 +28,7 @@ from execution.store._commands import acts, registry, saved_values, turns
 from execution.store._maintenance import counters
 from execution.store._objects import tool_calls, undone
 from execution.views._kept_drafts import earlier_kept_drafts
-from server.agent_api._earlier_edits import earlier_edits
+from server.agent_api._queries.earlier_edits import earlier_edits
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.console.app import console_app

@@ -110,7 +110,7 @@ async def test_read_fails_on_timeout_or_when_no_worker_is_running(room, monkeypa
     answer_with(room, lambda ports, request: asyncio.Event().wait(), timeout_s=0.5)
     assert (await room.query(read="tags"))["code"] == "read_timeout"
     room.stop_reading.set()
-    monkeypatch.setattr("server.agent_api._reads.WORKER_START_S", 0)
+    monkeypatch.setattr("server.agent_api._queries.reads.WORKER_START_S", 0)
     assert (await room.query(post="1"))["code"] == "no_worker"
     assert [each["error_code"] for each in (await room.remit("reads"))["reads"]] == ["no_worker", "read_timeout"]
 

@@ -11,7 +11,7 @@ from execution.core._calls.changes import Change, ChangeAction, DecimalText
 from server._approvals import approvals
 from server._approvals.all_changes import fields_of
 from server._approvals.recheck import with_current_notes
-from server.agent_api._dry_runs import CheckedPreview
+from server.agent_api._proposals.dry_runs import CheckedPreview
 from server.agent_api.preview import ToolPreview
 from server.cli._approvals.view import quote_untrusted, render_summary
 from server.cli.output import text_line

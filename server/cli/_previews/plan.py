@@ -178,7 +178,7 @@ def card(
 def _show_preview(home: Path | None, as_json: bool, work: Callable[[Installation], Awaitable[Preview]]) -> None:
     async def print_preview(at: Installation) -> str | None:
         """Return the code with which the system would refuse the proposal, if any."""
-        from server.agent_api._dry_runs import CheckedPreview
+        from server.agent_api._proposals.dry_runs import CheckedPreview
         from server.agent_api.preview import ToolPreview
         from server.cli._previews.changes import render_tool_preview, render_waiting_changes
 

@@ -27,8 +27,8 @@ from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
 from execution.store._commands.deliveries import record_delivery
 from execution.store.writer import Store
-from server.agent_api._reads import ReadService
-from server.agent_api._repeated_calls import RepeatedCalls
+from server.agent_api._queries.reads import ReadService
+from server.agent_api._repeats.repeated_calls import RepeatedCalls
 from server.intents._database_worlds.checker import Checker, statement_of
 from server.intents._database_worlds.connector_schedule import (
     REPEATING_AGENT,

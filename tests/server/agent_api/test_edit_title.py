@@ -2,7 +2,7 @@
 
 import pytest
 
-from server.agent_api._publish_call import publish_call
+from server.agent_api._proposals.publish_call import publish_call
 from server.agent_api.errors import GatewayRefused
 
 

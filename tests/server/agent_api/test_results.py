@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from execution.proposal import ApprovalView, CommandView, RecoveryFacts, ReviewView, StatusMessage, StepView, WaitingFor
-from server.agent_api._own_results import with_results
+from server.agent_api._queries.own_results import with_results
 from server.agent_api.results import CONCISE_CHARS_MAX, CommandStatus, command_list, status_result, to_compact_json
 from server.agent_api.truncation import DETAILED_CHARS_MAX, fit_to_size_limit
 

@@ -5,7 +5,7 @@ import json
 import pytest
 from mcp import Client, StdioServerParameters
 
-from server.agent_api._server_instructions import SERVERS_CHARS_MAX, joined_instructions
+from server.agent_api._texts.server_instructions import SERVERS_CHARS_MAX, joined_instructions
 from tests.server.wrapping.connected import QUERY, HttpGateway, line, propose
 from tests.support.administration import issue
 from tests.testbeds.third_party.servers import installed, memory_server

@@ -6,7 +6,7 @@ import re
 import pytest
 from mcp import MCPError
 
-from server.agent_api import _reads
+from server.agent_api._queries import reads
 from server.agent_api.arguments import UNTIL_DONE_S
 from server.agent_api.tools import GatewayTools
 from server.app import open_installation
@@ -118,7 +118,7 @@ async def test_a_read_outlasts_the_time_limits_of_other_calls(desk, tmp_path, mo
         monkeypatch.setattr(http_guard, "REQUEST_S_MAX", 1)
         monkeypatch.setattr(stdio_proxy, "ANSWER_S_MAX", 1)
         monkeypatch.setattr(stdio_proxy, "WAIT_S_MAX", 0)
-        monkeypatch.setattr(_reads, "WORKER_START_S", 60)
+        monkeypatch.setattr(reads, "WORKER_START_S", 60)
         read = asyncio.create_task(client.call_tool("query_notes_report", {"arguments": {"text": "late"}}))
         assert not (await asyncio.wait([read], timeout=2))[0]
         async with desk.serving(token=False):

@@ -15,7 +15,7 @@ import urllib.request
 from pathlib import Path
 from typing import Final
 
-from server.agent_api._tool_texts import publish_schema
+from server.agent_api._texts.tool_texts import publish_schema
 from tests.stage import starter
 from tests.support.services import wait_until
 from tests.testbeds.agents.isolation import start_loopback

@@ -11,7 +11,7 @@ from execution.core.identity import generation_suffix
 from execution.proposal import AcceptedProposal
 from execution.store import schema
 from execution.store._commands import registry
-from server.agent_api._duplicates import as_duplicate
+from server.agent_api._repeats.duplicates import as_duplicate
 from server.agent_api.results import status_result
 from tests.e2e.agent_home import advised, home_with, session
 from tests.repo.tree import ROOT

@@ -14,7 +14,7 @@ from execution.store._reads import reads as _reads
 from execution.store._reads.reads import ReadRecord
 from execution.store._reads.write_checks import TIMEOUT_MS, new_write_check, shown_writes
 from execution.store.connection import Connection
-from server.agent_api._reads import WORKER_START_S, ReadService
+from server.agent_api._queries.reads import WORKER_START_S, ReadService
 
 
 async def read_writes(reads: ReadService, command_ids: Sequence[str], proposer: Proposer) -> dict[str, bool | None]:

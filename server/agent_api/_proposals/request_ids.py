@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from server.agent_api._tool_texts import ToolText
+from server.agent_api._texts.tool_texts import ToolText
 from server.agent_api.arguments import REQUEST_ID, REQUEST_ID_CHARS_MAX, REQUEST_ID_META_KEYS
 from server.agent_api.errors import GatewayRefused, standard_refusal
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from server.agent_api._tool_texts import ToolText
+from server.agent_api._texts.tool_texts import ToolText
 from server.agent_api.arguments import REASON
 from server.agent_api.errors import GatewayRefused, standard_refusal
 

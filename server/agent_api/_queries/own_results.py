@@ -10,7 +10,7 @@ from typing import Any, Final
 from capabilities.token import Capability
 from execution.core._calls.tools import wrapped_tool_name
 from execution.proposal import CommandView
-from server.agent_api._reads import CompletedRead
+from server.agent_api._queries.reads import CompletedRead
 from server.agent_api.gateway import Gateway, may_see_command
 from server.agent_api.results import CommandStatus, ReadResult, keep_failures, shorten, untrusted_fields
 

@@ -172,7 +172,7 @@ class ReadService:
             refusal = replace(refusal, code=ErrorCode.UNAVAILABLE)
         if error.code != ErrorCode.SYSTEM_PAUSED and not is_outage(error.code):
             return refusal
-        from server.agent_api._read_conditions import condition_advice  # most processes never need it
+        from server.agent_api._queries.read_conditions import condition_advice  # most processes never need it
 
         throttle = self.catalog.reads[grant, name].throttle(place)
         advice = await self.store.read(partial(condition_advice, self.catalog, throttle, error.code))

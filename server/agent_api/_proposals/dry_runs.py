@@ -11,7 +11,7 @@ from capabilities.token import Capability
 from execution.catalog import Catalog
 from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
 from execution.proposal import GroupCall, Proposal
-from server.agent_api._reads import UNTRUSTED, ReadService
+from server.agent_api._queries.reads import UNTRUSTED, ReadService
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.preview import PreviewMessage, ToolPreview
 from server.agent_api.results import Preview

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from capabilities.details import GrantAction
 from execution.ports._reads import BASE_PREFIX
-from server.agent_api._edit_title import plan_title
+from server.agent_api._articles.edit_title import plan_title
 from server.agent_api._requests import ListedCall, PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api.arguments import ProposePublish, PublishOptions, parse_arguments
 from server.agent_api.errors import GatewayRefused, standard_refusal

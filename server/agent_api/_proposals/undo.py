@@ -22,7 +22,7 @@ from execution.core._calls.tools import required_token_action
 from execution.core.command import Command
 from execution.proposal import CommandView, IntakeRefused, Proposal
 from execution.store.writer import Store
-from server.agent_api._plans import _BUILT_IN_NAMES, _allows_any
+from server.agent_api._proposals.plans import _BUILT_IN_NAMES, _allows_any
 from server.agent_api._requests import UndoCall
 from server.agent_api.arguments import (
     StrictArguments,

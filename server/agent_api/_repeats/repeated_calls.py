@@ -19,8 +19,8 @@ from execution.core.command import Command
 from execution.proposal import GroupCall, Proposal, Proposer
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store.connection import Connection
-from server.agent_api._reads import ReadService
-from server.agent_api._write_checks import read_writes
+from server.agent_api._queries.reads import ReadService
+from server.agent_api._queries.write_checks import read_writes
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from execution.core._calls.batches import SKIPPED_SOME
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
-from server.agent_api._repeated_calls import Duplicate
+from server.agent_api._repeats.repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus, keep_failures
 
 RETRY_MS: Final = 300_000

@@ -32,8 +32,8 @@ from execution.proposal import CommandView
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text._phone_numbers import is_number
-from server.agent_api._earlier_edits import describe_edit, earlier_edits
-from server.agent_api._reads import UNTRUSTED, CompletedRead, ReadService
+from server.agent_api._queries.earlier_edits import describe_edit, earlier_edits
+from server.agent_api._queries.reads import UNTRUSTED, CompletedRead, ReadService
 from server.agent_api.arguments import QueryCommandStatus
 from server.agent_api.errors import GatewayRefused, standard_refusal
 from server.agent_api.gateway import with_choices

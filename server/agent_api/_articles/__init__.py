@@ -1,0 +1,1 @@
+"""The arguments of `propose_publish` for edits, pictures and withdrawals."""

@@ -1,0 +1,1 @@
+"""The tools for plans, undos and publications, and the options that every proposal takes."""

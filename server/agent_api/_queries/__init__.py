@@ -1,0 +1,1 @@
+"""The gateway's side of reads: of sites, of wrapped servers and of an agent's own results."""
