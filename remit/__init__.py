@@ -32,8 +32,7 @@ if TYPE_CHECKING:
     from adapters.transport.http import HttpSystem
     from adapters.transport.network import NetworkSettings, Proxy
     from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
-    from execution.api._compare import compare
-    from execution.api._connector import (
+    from execution.api._connectors.definition import (
         Batch,
         Call,
         Connector,
@@ -46,10 +45,11 @@ if TYPE_CHECKING:
         Undo,
         Write,
     )
-    from execution.api._credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
-    from execution.api._login_backoff import LoginBackoff
-    from execution.api._secrecy import Judgment, Secrecy, is_secret_name, judge_setting, judge_values
+    from execution.api._connectors.login_backoff import LoginBackoff
+    from execution.api._previews.compare import compare
+    from execution.api._secrets.credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
     from execution.api._secrets.names import may_name_secret
+    from execution.api._secrets.secrecy import Judgment, Secrecy, is_secret_name, judge_setting, judge_values
     from execution.api.model import (
         Check,
         Compensation,
@@ -181,15 +181,15 @@ _MODULES = (
     "execution.core.quiescence",
     "execution.core.request",
     "execution.core.retry",
-    "execution.api._compare",
-    "execution.api._connector",
+    "execution.api._previews.compare",
+    "execution.api._connectors.definition",
     "execution.core._calls.changes",
     "execution.core._calls.written_values",
     "execution.core._plans.readiness",
-    "execution.api._credentials",
-    "execution.api._secrecy",
+    "execution.api._secrets.credentials",
+    "execution.api._secrets.secrecy",
     "execution.api._secrets.names",
-    "execution.api._login_backoff",
+    "execution.api._connectors.login_backoff",
     "execution.text._cut_text",
     "_remit.files",
     "_remit.progress",

@@ -14,8 +14,8 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from execution import catalog
 from execution.api import planning
+from execution.api._objects.watched_calls import WatchedBinding
 from execution.api._watch import WatchedIntent, media_of
-from execution.api._watched_calls import WatchedBinding
 from execution.api.calls import LAG_S, BoundIntent, Hooks, require_values
 from execution.api.clients import Clients
 from execution.api.model import REVISION, Check, Compensation, Effect, Intent, Result, Step

@@ -1,7 +1,7 @@
 """Keeps an intent's credentials out of its results and error codes. APIs echo them in links and errors.
 
 A wrapped tool can also mask credentials that Remit does not know. `secrets_of` its settings then says so, and the
-functions here also apply the patterns of `_credentials`.
+functions here also apply the patterns of `_secrets.credentials`.
 """
 
 from __future__ import annotations
@@ -19,8 +19,14 @@ from typing import Any, Final, TypeVar, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
-from execution.api._credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
-from execution.api._credentials import contains_credential, find_secrets, mask_credentials, mask_keys, mask_new_text
+from execution.api._secrets.credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
+from execution.api._secrets.credentials import (
+    contains_credential,
+    find_secrets,
+    mask_credentials,
+    mask_keys,
+    mask_new_text,
+)
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.core._calls.refusals import MASK as MASK

@@ -227,7 +227,7 @@ async def _run_worker_and_jobs(
     *,
     checks_servers: bool = True,
 ) -> None:
-    from execution.api._read_runner import ReadRunner
+    from execution.api._reads.runner import ReadRunner
     from server.doctor.clock import record_clock_readings
     from server.intents.ports import configured_secrets, worker_systems
     from server.jobs._server_checks import ServerWatch

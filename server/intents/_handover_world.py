@@ -20,7 +20,7 @@ from adapters._kubernetes.simulated import SETTINGS, MemoryCluster, SimulatedApi
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
-from execution.api._connector import Call, ConditionalWrite
+from execution.api._connectors.definition import Call, ConditionalWrite
 from execution.api._undo.requests import undo_request
 from execution.api.clients import Clients
 from execution.catalog import Catalog, CatalogEntry, Place, ToolServer

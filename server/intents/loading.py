@@ -23,7 +23,7 @@ from execution.api.model import DefinitionError, Intent
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
 if TYPE_CHECKING:
-    from execution.api._connector import Connector
+    from execution.api._connectors.definition import Connector
     from server.intents._wrapped.compiler import WrappedServer
     from server.intents._wrapped.file import WrappedFile
     from server.intents.declared.runtime import IntentRuntime
@@ -192,7 +192,7 @@ def load_connector(config: Config, name: str) -> Connector | None:
     path = config.path(config.settings.intent[name].file or "")
     if path.suffix != ".py":
         return None
-    from execution.api._connector import Connector  # only homes that may use it pay for the import
+    from execution.api._connectors.definition import Connector  # only homes that may use it pay for the import
 
     with _explain_file_errors(config, name, path):
         found = vars(_import_file(path, files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
@@ -200,7 +200,7 @@ def load_connector(config: Config, name: str) -> Connector | None:
 
 
 def _load_installed_connector(name: str, where: str) -> Connector:
-    from execution.api._connector import Connector
+    from execution.api._connectors.definition import Connector
 
     value = _BUNDLED_CONNECTORS.get(name)
     if value is None:

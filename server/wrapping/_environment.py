@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from execution.api._credentials import find_secrets
+from execution.api._secrets.credentials import find_secrets
 from execution.api._secrets.names import assigns_secret_name, mentions_secret
 from server.authoring.workspace import usage_error
 from server.wrapping._source import literal_template, required_variable

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import re
 
-from execution.api._read_runner import ReadRunner
+from execution.api._reads.runner import ReadRunner
 from execution.bus.memory import MemoryBus
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation

@@ -6,7 +6,7 @@ import pytest
 from pydantic import BaseModel
 
 import remit
-from execution.api._change_results import show_changes
+from execution.api._previews.change_results import show_changes
 from execution.core._calls.check_fields import DIFF_FIELD, LOST_TEXT_FIELD
 from execution.core._calls.signed_changes import signed_changes
 from execution.core._plans.same_finding import is_same_result

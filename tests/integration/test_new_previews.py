@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from execution.api import _recheck
+from execution.api._reads import recheck
 from execution.store._reads.rechecks import CHANGED, find_recheck
 from tests.server.console.visitor import forms, text
 from tests.server.wrapping.console import operating
@@ -80,7 +80,7 @@ async def test_the_terminal_previews_again_while_the_agent_has_access(shop):
 
 async def test_a_discarded_preview_is_not_compared(shop, monkeypatch):
     """The result would mark the next preview as outdated."""
-    monkeypatch.setattr(_recheck, "_has_changed", AsyncMock(return_value=True))
+    monkeypatch.setattr(recheck, "_has_changed", AsyncMock(return_value=True))
     async with connected(shop) as agent:
         status = await agent.propose("shop_sql", CREDIT)
     command_id = status["command_id"]
@@ -89,10 +89,10 @@ async def test_a_discarded_preview_is_not_compared(shop, monkeypatch):
         await operator.proposal(status)
         request = await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))
         worker = Mock(store=at.store)
-        assert await _recheck.run_recheck(worker, request) == {"result": CHANGED}
+        assert await recheck.run_recheck(worker, request) == {"result": CHANGED}
 
         _, approval = await at.operations().pending(command_id)
         await at.operations().discard_preview(
             command_id, approval_id=approval.approval_id, operator="operator:olivia", beside=lambda conn: None
         )
-        assert (await _recheck.run_recheck(worker, request))["result"] != CHANGED
+        assert (await recheck.run_recheck(worker, request))["result"] != CHANGED

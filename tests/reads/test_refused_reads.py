@@ -4,7 +4,7 @@ import json
 import re
 
 from capabilities.keys import load_operator_key
-from execution.api._read_runner import _success_columns
+from execution.api._reads.runner import _success_columns
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app

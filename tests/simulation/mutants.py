@@ -14,7 +14,7 @@ from adapters._database.batches.job import Job
 from adapters._database.write import repeats
 from execution.admin import operations
 from execution.admission import _insertion, _requests, intake
-from execution.api._connector_calls import ConnectorBinding
+from execution.api._connectors.calls import ConnectorBinding
 from execution.core import command, quiescence
 from execution.core import unit_of_work as drafts
 from execution.core._decisions import apply as core_apply

@@ -9,12 +9,12 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.api._compare import own_result, plain_diff
-from execution.api._restored_calls import read_for_restore
-from execution.api._saved_secrets import decrypted
+from execution.api._objects.restored_calls import read_for_restore
+from execution.api._objects.saved_secrets import decrypted
+from execution.api._objects.watched_calls import read_until, whole_receipt
+from execution.api._previews.compare import own_result, plain_diff
 from execution.api._undo.guard import InverseOfObjects, UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
-from execution.api._watched_calls import read_until, whole_receipt
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from typing import Any, Final, Protocol, runtime_checkable
 
-from execution.api._change_results import stored_changes
+from execution.api._previews.change_results import stored_changes
 from execution.api._watch import UndoContext
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, runtime_chec
 from pydantic import BaseModel
 
 from execution.api import planning
-from execution.api._saved_secrets import stored_undo
+from execution.api._objects.saved_secrets import stored_undo
 from execution.api._undo.calls import CALLS, UndoBinding, chosen_call, slot_name
 from execution.api._undo.guard import InverseOfObjects, context_of, load_call_readings
 from execution.api._watch import InversePlan, WatchedIntent, for_journal

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
 from _remit.error_codes import ErrorCode
-from execution.api._saved_secrets import decrypted
+from execution.api._objects.saved_secrets import decrypted
 from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
 from execution.core._calls.attachments import full_receipt, unsealed_plan

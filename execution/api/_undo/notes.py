@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from execution.api._change_results import LISTED_CHANGES_MAX, diff_of_changes
-from execution.api._compare import plain_diff
+from execution.api._previews.change_results import LISTED_CHANGES_MAX, diff_of_changes
+from execution.api._previews.compare import plain_diff
 from execution.api.model import Context
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue

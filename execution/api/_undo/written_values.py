@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol, runtime_checkable
 
+from execution.api._objects.watched_calls import saved_values
 from execution.api._undo.guard import context_of
 from execution.api._watch import WatchedIntent
-from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent
 from execution.core._calls.objects import is_title_hash, stored_objects
 from execution.core._calls.readings import CURRENT, Reading, Readings, from_document

@@ -28,7 +28,8 @@ class Reading:
     digest: changes with the object. It is empty if nothing at all could be read.
     object: its name in the system, such as a path, if the intent gives one.
     missing: why `value` is not known, to complete "The earlier value was not saved because …".
-    encrypted: stands for a value with a secret in the journal. `execution.api._saved_secrets` makes and opens it.
+    encrypted: stands for a value with a secret in the journal. `execution.api._objects.saved_secrets` makes and
+        opens it.
     """
 
     value: Any = None

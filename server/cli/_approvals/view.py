@@ -14,7 +14,7 @@ from rich.padding import Padding
 from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
-from execution.api._compare import is_unpredicted
+from execution.api._previews.compare import is_unpredicted
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core._calls.tools import wrapped_tool_name

@@ -34,7 +34,7 @@ _EVERY_HOME: Final = (
     "server.agent_api.records",
     "server.jobs.presence",
     "server.jobs.audit",
-    "execution.api._read_runner",
+    "execution.api._reads.runner",
     "execution.api._secrets.scan",
     "jwt",
 )

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
-from execution.api._compare import is_unpredicted as is_unpredicted
+from execution.api._previews.compare import is_unpredicted as is_unpredicted
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
 from server._approvals.diff import CONTINUED

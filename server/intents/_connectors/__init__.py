@@ -8,7 +8,7 @@ from typing import Final
 
 from pydantic import PydanticUserError
 
-from execution.api._connector import Connector, Read, Write
+from execution.api._connectors.definition import Connector, Read, Write
 from execution.api.model import DefinitionError
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, ServerTool, ToolServer

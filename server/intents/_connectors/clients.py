@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.api._connector import Connector, Followed
+from execution.api._connectors.definition import Connector, Followed
 from execution.api._excerpts import excerpt
 from execution.api.clients import Clients, Connectable
 from execution.api.model import Rejected, Unavailable, secret_fields

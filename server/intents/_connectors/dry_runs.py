@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from pydantic import BaseModel, Field
 
-from execution.api._connector import Call, Preview, Read, Write
-from execution.api._lossy_writes import refuse_lossy_changes
+from execution.api._connectors.definition import Call, Preview, Read, Write
+from execution.api._previews.lossy_writes import refuse_lossy_changes
 from execution.api.model import Rejected
 from execution.api.user_code import call_user_code
 from execution.core._calls.changes import Change, ChangeList, is_decimal

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.api._connector import Call, Read, with_setup_name
+from execution.api._connectors.definition import Call, Read, with_setup_name
 from execution.api._excerpts import excerpt
 from execution.api.model import Unavailable
 from execution.api.redaction import secrets_of

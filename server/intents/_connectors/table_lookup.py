@@ -8,7 +8,7 @@ from typing import Any
 from pydantic import BaseModel, Field
 
 from capabilities.details import TABLES_MAX
-from execution.api._connector import Call, Connector, Read
+from execution.api._connectors.definition import Call, Connector, Read
 from execution.api.user_code import call_user_code
 from execution.core._calls.tools import TABLE_LOOKUP
 

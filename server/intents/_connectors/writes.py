@@ -9,8 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.api._connector import Connector, Write
-from execution.api._connector_calls import (
+from execution.api._connectors.calls import (
     CHANGED,
     NOT_SAVED,
     STEP,
@@ -19,8 +18,9 @@ from execution.api._connector_calls import (
     changes_nothing,
     conditional_step,
 )
-from execution.api._connector_readiness import with_readiness
-from execution.api._connector_undo import with_connector_undo
+from execution.api._connectors.definition import Connector, Write
+from execution.api._connectors.readiness import with_readiness
+from execution.api._connectors.undo import with_connector_undo
 from execution.api.calls import Hooks
 from execution.api.compiler import compile_intent
 from execution.api.model import Check

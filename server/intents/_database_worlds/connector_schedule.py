@@ -9,7 +9,7 @@ from typing import Final
 
 from adapters._database.sqlite.simulated import SETTINGS
 from execution.admission.intake import Intake
-from execution.api._connector import Connector
+from execution.api._connectors.definition import Connector
 from execution.api._undo.requests import undo_request
 from execution.api.clients import Clients
 from execution.catalog import Catalog, CatalogEntry, Place, ToolServer

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final, cast
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission._reads import ReadQuotas
-from execution.api._read_runner import ReadRunner
+from execution.api._reads.runner import ReadRunner
 from execution.api.calls import AnyContext
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import RESTORED, link_of, progress_of

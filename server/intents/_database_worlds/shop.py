@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from adapters._database import connector
 from adapters._database.sqlite.simulated import MemoryFile, SimulatedDatabase
-from execution.api._connector import Call, Connector
+from execution.api._connectors.definition import Call, Connector
 
 Cell = tuple[str, int]
 """A table and a row's ID. Each table has one other column."""

@@ -10,11 +10,11 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final, cast
 
-from execution.api._restored_calls import has_only_placeholders, read_for_restore
+from execution.api._objects.restored_calls import has_only_placeholders, read_for_restore
+from execution.api._objects.watched_calls import WatchedBinding, whole_receipt, with_readings
+from execution.api._objects.write_guard import require_approved_state
 from execution.api._undo.calls import UndoBinding
 from execution.api._watch import WatchedIntent
-from execution.api._watched_calls import WatchedBinding, whole_receipt, with_readings
-from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.model import Check, Compensation, Intent, Step
 from execution.catalog import Place

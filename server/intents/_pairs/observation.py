@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.api._compare import observed_diff
+from execution.api._previews.compare import observed_diff
 from execution.core.outcomes import Receipt
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.state import OBJECT

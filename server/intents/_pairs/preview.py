@@ -8,8 +8,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.api._change_results import stored_changes
-from execution.api._compare import describe_object, describe_response, describe_write, own_result
+from execution.api._previews.change_results import stored_changes
+from execution.api._previews.compare import describe_object, describe_response, describe_write, own_result
 from execution.api._watch import for_journal
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
-from execution.api._deleted_copy import deleted_copy
+from execution.api._previews.deleted_copy import deleted_copy
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.read_back import (
     ALSO_LOST,

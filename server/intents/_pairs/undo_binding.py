@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from _remit.error_codes import ErrorCode
-from execution.api._saved_secrets import protected_readings
+from execution.api._objects.saved_secrets import protected_readings
+from execution.api._objects.watched_calls import saved_values, whole_receipt
 from execution.api._undo.calls import UndoBinding
 from execution.api._watch import UndoContext
-from execution.api._watched_calls import saved_values, whole_receipt
 from execution.api.calls import AnyContext, WrappedRequest
 from execution.api.model import Check, Compensation, Step
 from execution.api.redaction import mask_secrets, secrets_of

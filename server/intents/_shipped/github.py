@@ -11,7 +11,7 @@ from pydantic import AfterValidator, BaseModel, Field
 from adapters.github import CLOUD
 from adapters.github._changes import RepositoryChanges
 from adapters.github.git_objects import FILE_MODE, TreeEntry
-from execution.api._change_results import show_changes
+from execution.api._previews.change_results import show_changes
 from execution.api.model import Context, Result, Secret
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import DIFF_FIELD, PreviewData, WarningKind

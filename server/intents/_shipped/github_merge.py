@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field
 
 from _remit.error_codes import ErrorCode
 from adapters.github._changes import COMPARED_FILES_MAX, RepositoryChanges, known
-from execution.api._change_results import LISTED_CHANGES_MAX
+from execution.api._previews.change_results import LISTED_CHANGES_MAX
 from execution.api.model import Check, Conflict, Context, Intent, Result, Step
 from execution.core._calls.check_fields import TITLE_FIELD
 from execution.core.request import Prepared

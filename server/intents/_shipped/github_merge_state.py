@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from adapters.github._changes import PullRequestDetails, RepositoryChanges
 from adapters.github._merge_conditions import CommitChecks, MergeRules
-from execution.api._compare import own_result
+from execution.api._previews.compare import own_result
 from execution.api.model import Context, Rejected, Result
 from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.risks import has_risk, with_risks

@@ -14,8 +14,8 @@ from _remit.error_codes import ErrorCode
 from adapters.github._changes import RepositoryChanges, known
 from adapters.github.git_objects import FILE_MODE, TreeEntry, blob_sha, parent_folders
 from adapters.github.markers import marker_comment
-from execution.api._change_results import LISTED_CHANGES_MAX
-from execution.api._compare import require_safe_write
+from execution.api._previews.change_results import LISTED_CHANGES_MAX
+from execution.api._previews.compare import require_safe_write
 from execution.api.model import Check, Compensation, Conflict, Context, Intent, Rejected, Result, Step
 from execution.core._calls.readings import Reading
 from execution.core.outcomes import Absent, LookupResult

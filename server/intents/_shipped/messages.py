@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from execution.api._compare import own_result
+from execution.api._previews.compare import own_result
 from execution.api.model import Check, Context, Result
 from execution.catalog import UndoOutlook
 from server.intents.declared._previews.outlook import outlook_field

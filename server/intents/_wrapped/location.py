@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from execution.api._compare import own_result
+from execution.api._previews.compare import own_result
 from execution.api._secrets.names import may_name_secret
 from execution.api._secrets.randomness import UUID, is_random
 from execution.api.model import Check, Result

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from execution.api._watched_calls import saved_values
+from execution.api._objects.watched_calls import saved_values
 from execution.api.calls import BoundIntent, Hooks
 from execution.api.model import Intent
 from execution.catalog import CatalogEntry, RepeatSupport

@@ -5,7 +5,7 @@ import re
 import pytest
 from sqlalchemy import func, select
 
-from execution.api._read_runner import ReadRunner
+from execution.api._reads.runner import ReadRunner
 from execution.bus.memory import MemoryBus
 from execution.store import schema
 from server.intents.ports import worker_systems

@@ -6,7 +6,7 @@ from contextlib import aclosing, closing
 import pytest
 
 from adapters._database.connection.client import Database
-from execution.api import _login_backoff
+from execution.api._connectors import login_backoff
 from remit import Secret, Unavailable
 from tests.adapters.database.conftest import on_servers
 from tests.adapters.database.distance import relayed
@@ -53,7 +53,7 @@ async def test_each_failure_to_connect_has_its_own_condition(db):
 @on_servers
 async def test_a_refused_login_is_not_repeated_for_each_request(db, monkeypatch):
     now_s = 0.0
-    monkeypatch.setattr(_login_backoff.LoginBackoff, "_now_s", lambda _: now_s)
+    monkeypatch.setattr(login_backoff.LoginBackoff, "_now_s", lambda _: now_s)
     db.sql(STOCK)
     settings = db.settings()
     password = "wrong"

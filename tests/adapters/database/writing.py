@@ -7,7 +7,7 @@ import pytest
 
 from adapters._database.settings import quoted
 from adapters._database.write.tool import SQL_WRITE, SqlWrite
-from execution.api._connector import Call, Done, Preview
+from execution.api._connectors.definition import Call, Done, Preview
 from execution.api.model import Rejected
 
 SHOP = """

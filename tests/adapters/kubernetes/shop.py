@@ -7,7 +7,7 @@ import uuid
 from dataclasses import replace
 
 from adapters._kubernetes import connector
-from execution.api._connector import Call, Done
+from execution.api._connectors.definition import Call, Done
 from tests.support.connectors import connector_home
 from tests.support.services import wait_until
 

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from execution.api._change_results import show_changes, stored_changes
+from execution.api._previews.change_results import show_changes, stored_changes
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
 

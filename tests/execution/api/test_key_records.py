@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from execution.api._credentials import CREDENTIAL_MASK, mask_credentials
+from execution.api._secrets.credentials import CREDENTIAL_MASK, mask_credentials
 from server.wrapping._suggestions import credential_risk
 
 KEY = base64.b64encode(hashlib.sha512(b"key").digest()).decode()

@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import BaseModel
 
-from execution.api import _credentials
+from execution.api._secrets import credentials
 from execution.api.redaction import with_credential_masking
 from remit import CREDENTIAL_MASK, Secrecy, compare, find_secrets, is_secret_name, judge_values, mask_credentials
 from tests.support.credentials import KEY, PUBLIC_KEY
@@ -341,8 +341,8 @@ def test_a_secret_is_also_masked_where_it_is_a_key_or_in_a_stored_email():
 
 
 def test_a_long_text_is_scanned_once_for_each_content_and_name(monkeypatch):
-    scan = Mock(wraps=_credentials._scanner())
-    monkeypatch.setattr(_credentials, "_scanner", lambda: scan)
+    scan = Mock(wraps=credentials._scanner())
+    monkeypatch.setattr(credentials, "_scanner", lambda: scan)
     table = '"a","b",\r\n' * 4_000
     text = f"{table}token={TOKEN}\n"
     assert mask_credentials(text) == mask_credentials(text) == text.replace(TOKEN, CREDENTIAL_MASK)

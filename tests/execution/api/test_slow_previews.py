@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from _remit.progress import progress_limit
-from execution.api import _slow_previews
+from execution.api._connectors import slow_previews
 from execution.engine import performer
 from execution.settings import EngineSettings
 from execution.store._reads import rechecks
@@ -24,7 +24,7 @@ TOO_LARGE = "too_large_to_preview"
 
 @pytest.fixture
 def short_limit(monkeypatch, counters, steady_timeouts):
-    monkeypatch.setattr(_slow_previews, "CHECK_INTERVAL_S", 0.05)
+    monkeypatch.setattr(slow_previews, "CHECK_INTERVAL_S", 0.05)
     monkeypatch.setattr(performer, "progress_limit", lambda idle_s, ceiling_s: progress_limit(1.5, 2.0))
     yield
     for fault in (*counters.folder.glob("slow-*"), *counters.folder.glob("frozen")):
@@ -45,7 +45,7 @@ async def start(agent, **given):
 
 
 def test_the_check_of_a_silent_preview_comes_before_the_deadline_that_counts_as_an_outage():
-    assert EngineSettings().observe_deadline_s > 2 * _slow_previews.CHECK_INTERVAL_S
+    assert EngineSettings().observe_deadline_s > 2 * slow_previews.CHECK_INTERVAL_S
 
 
 async def test_a_slow_preview_is_refused_alone_and_in_a_plan(desk, counters, short_limit):

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from pydantic import BaseModel
 
-from execution.api._compare import compare, own_result, plain_diff
+from execution.api._previews.compare import compare, own_result, plain_diff
 from execution.api.redaction import with_credential_masking
 from execution.core._calls.check_fields import DIFF_FIELD
 from execution.core._calls.deleted_copies import unpack_copy

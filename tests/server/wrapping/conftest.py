@@ -6,7 +6,7 @@ import pytest
 import tomlkit
 
 from capabilities.keys import load_operator_key
-from execution.api._read_runner import ReadRunner
+from execution.api._reads.runner import ReadRunner
 from execution.bus.memory import MemoryBus
 from server._approvals import approvals
 from server.agent_api.tools import IncomingToolCall

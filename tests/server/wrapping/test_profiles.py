@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from execution.api._watched_calls import WatchedBinding
+from execution.api._objects.watched_calls import WatchedBinding
 from server.intents._profile_files import known_profiles
 from server.intents.declared.expressions import condition_holds
 from tests.server.wrapping.console import operating

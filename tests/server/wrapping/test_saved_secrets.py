@@ -8,7 +8,7 @@ import sys
 import psycopg
 import pytest
 
-from execution.api._credentials import NEW_VALUE_MASK
+from execution.api._secrets.credentials import NEW_VALUE_MASK
 from execution.core._calls.readings import Reading
 from execution.core._calls.undo import KEY_UNAVAILABLE
 from execution.core.outcomes import Unprepared

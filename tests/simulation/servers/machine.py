@@ -18,7 +18,7 @@ from mcp_types import jsonrpc_message_adapter
 from adapters.transport import http
 from adapters.upstream import mcp_client
 from adapters.upstream._mcp_stdio import ProcessExit
-from execution.api._read_runner import PURGE_S, ReadRunner
+from execution.api._reads.runner import PURGE_S, ReadRunner
 from execution.store._batches.executors import InlineExecutor
 from execution.store.opening import open_store
 from server._connections import journal

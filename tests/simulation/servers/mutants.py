@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from execution.api import _watched_calls as watched_calls
+from execution.api._objects import watched_calls
 from execution.api._undo import guard as undo_guard
 from execution.core._calls.read_back import DIFFERS
 from server.intents._pairs import (

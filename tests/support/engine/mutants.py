@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from adapters._database.markers import Marker
 from adapters._database.undo import reversal
 from execution.admin import operations
-from execution.api import _connector_undo
+from execution.api._connectors import undo as connector_undo
 from execution.api._undo import compiler as undo_compiler
 from execution.api._undo import guard as undo_guard
 from execution.api._undo import jobs
@@ -206,7 +206,7 @@ def undoes_over_an_edited_row(patch):
 
 def undoes_an_agents_work_again(patch):
     """The journal, the two markers in the database and the comparison of the rows would each prevent it."""
-    context = _connector_undo._UndoBinding.context
+    context = connector_undo._UndoBinding.context
 
     async def with_new_key(*given):
         call = await context(*given)
@@ -215,7 +215,7 @@ def undoes_an_agents_work_again(patch):
     async def leave_unmarked(*_):
         return None
 
-    patch.setattr(_connector_undo._UndoBinding, "context", with_new_key)
+    patch.setattr(connector_undo._UndoBinding, "context", with_new_key)
     patch.setattr(Marker, "mark_undone", leave_unmarked)
     undoes_over_an_edited_row(patch)
     patch.setattr(jobs, "undone_by", lambda *_: None)

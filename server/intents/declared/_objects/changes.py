@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from execution.api._change_results import stored_changes
+from execution.api._previews.change_results import stored_changes
 from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from execution.api._compare import own_result
+from execution.api._previews.compare import own_result
 from execution.api.model import Check, Result
 from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._plans.undo_projection import active_undo_projection

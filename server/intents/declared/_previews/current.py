@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.api._compare import compare, describe_write, edit_digest, own_result, require_safe_write
-from execution.api._write_guard import part_digests
+from execution.api._objects.write_guard import part_digests
+from execution.api._previews.compare import compare, describe_write, edit_digest, own_result, require_safe_write
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from execution.api._compare import own_result
-from execution.api._write_guard import state_field
+from execution.api._objects.write_guard import state_field
+from execution.api._previews.compare import own_result
 from execution.api.model import Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook

@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping
 from itertools import zip_longest
 from typing import Any, Final
 
-from execution.api._credentials import CREDENTIAL_MASK
 from execution.api._excerpts import excerpt
+from execution.api._secrets.credentials import CREDENTIAL_MASK
 from execution.api._secrets.fields import is_secret_field, may_be_secret_field
 from execution.core._calls.read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
 

@@ -9,7 +9,7 @@ import pytest
 from pydantic import BaseModel
 
 import remit
-from execution.api._compare import DIFF_CHARS_MAX
+from execution.api._previews.compare import DIFF_CHARS_MAX
 from remit.testing import Harness
 from server.console.app import console_app
 from tests.e2e.agent_home import advised, home_with, session

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from execution.api import _watched_calls
+from execution.api._objects import watched_calls
 from execution.core._calls.undo import NOT_YET
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
@@ -21,7 +21,7 @@ NEVER_IN_TIME = 100
 
 @pytest.fixture
 def no_pauses(monkeypatch):
-    monkeypatch.setattr(_watched_calls, "ACCEPTED_PAUSES_S", (0, 0, 0), raising=False)
+    monkeypatch.setattr(watched_calls, "ACCEPTED_PAUSES_S", (0, 0, 0), raising=False)
 
 
 def is_only_accepted(status):

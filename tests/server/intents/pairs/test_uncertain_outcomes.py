@@ -74,7 +74,7 @@ async def test_a_call_that_may_only_create_is_not_said_to_overwrite(desk, api, s
     ("habits", "said"), [({"update": merged}, "kept the members"), ({"stale_reads": 100}, "did not confirm")]
 )
 async def test_the_history_does_not_present_a_guess_as_what_was_written(desk, api, monkeypatch, habits, said):
-    monkeypatch.setattr("execution.api._watched_calls.ACCEPTED_PAUSES_S", ())
+    monkeypatch.setattr("execution.api._objects.watched_calls.ACCEPTED_PAUSES_S", ())
     Zone(api, {"id": 1, "words": ["a"]}, **habits)
     await wrap_zone(desk, api, pair=PAIR)
     async with serving(desk) as agent:

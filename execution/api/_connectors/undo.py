@@ -9,8 +9,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.api import planning
-from execution.api._connector import Call, ConditionalWrite, Done
-from execution.api._connector_calls import (
+from execution.api._connectors.calls import (
     CHANGED,
     STEP,
     UNDO_STEP,
@@ -20,10 +19,11 @@ from execution.api._connector_calls import (
     conditional_step,
     saved_value,
 )
-from execution.api._connector_readiness import with_readiness
-from execution.api._connector_reversal import was_reversed
+from execution.api._connectors.definition import Call, ConditionalWrite, Done
+from execution.api._connectors.readiness import with_readiness
+from execution.api._connectors.reversal import was_reversed
 from execution.api._excerpts import excerpt
-from execution.api._saved_secrets import decrypted_values
+from execution.api._objects.saved_secrets import decrypted_values
 from execution.api._undo.compiler import (
     FrozenUndo,
     UndoArguments,

@@ -49,7 +49,7 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     Example:
         >>> Check("file_changed", lambda ctx: compare(ctx, ctx.client.read(ctx.args.path), ctx.args.text))
     """
-    from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+    from execution.api._previews.lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
 
     before = _as_diffable_text(current)
     reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
@@ -125,7 +125,7 @@ def describe_write(
     shown: another layout of those values for the diff.
     Raises Unprepared if the write stores a text that a read has shortened.
     """
-    from execution.api._lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+    from execution.api._previews.lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
 
     data = PreviewData()
     secrets = secrets_of(ctx.settings)
@@ -189,7 +189,7 @@ def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: objec
 
     is_edit: the system reads the object itself, and writes back the parts that the call does not change.
     """
-    from execution.api._lossy_writes import refuse_mask  # only workers get here
+    from execution.api._previews.lossy_writes import refuse_mask  # only workers get here
 
     is_lossy = reading.missing in (NOT_TEXT, MAYBE_NOT_TEXT)
     if is_lossy and (is_edit or REPLACEMENT_CHARACTER in _as_diffable_text(proposed)):
@@ -204,7 +204,7 @@ def edit_digest(ctx: Context[Any, Any], current: object, proposed: object) -> st
 
 
 def _deleted_copy(ctx: Context[Any, Any], value: object) -> dict[str, str]:
-    from execution.api._deleted_copy import deleted_copy  # only workers get here
+    from execution.api._previews.deleted_copy import deleted_copy  # only workers get here
 
     return deleted_copy(ctx, value)
 

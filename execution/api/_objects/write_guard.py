@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-from execution.api._compare import edit_digest, require_safe_write
-from execution.api._saved_secrets import decrypted_values
+from execution.api._objects.saved_secrets import decrypted_values
+from execution.api._previews.compare import edit_digest, require_safe_write
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, never_saved, secrets_of
 from execution.core._calls.attachments import unsealed_plan

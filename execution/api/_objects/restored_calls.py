@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from execution.api._saved_secrets import decrypted, protected_readings
+from execution.api._objects.saved_secrets import decrypted, protected_readings
 from execution.api._watch import Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
 from execution.core._calls.check_fields import PreviewData

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from execution.api._restored_calls import find_restored_write, has_only_placeholders, read_for_restore
-from execution.api._saved_secrets import decrypted_values, protected_readings
+from execution.api._objects.restored_calls import find_restored_write, has_only_placeholders, read_for_restore
+from execution.api._objects.saved_secrets import decrypted_values, protected_readings
+from execution.api._objects.write_guard import require_approved_state
 from execution.api._watch import Watch
-from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.core._calls.attachments import opened_receipt

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from execution.api._credentials import find_secrets
+from execution.api._secrets.credentials import find_secrets
 from execution.api._secrets.formats import PASSWORD_HASH
 from execution.api._secrets.names import (
     NAME_CHARS_MAX,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.api._connector_calls import CHANGED, STEP, ConnectorBinding, changes_nothing
+from execution.api._connectors.calls import CHANGED, STEP, ConnectorBinding, changes_nothing
 from execution.api._undo.guard import context_of
 from execution.core._calls.attachments import is_erased
 from execution.core._calls.undo import ALREADY_UNDONE

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from execution.api._connector_calls import ConnectorBinding, saved_value
+from execution.api._connectors.calls import ConnectorBinding, saved_value
 from execution.api._excerpts import excerpt
-from execution.api._watched_calls import saved_values
+from execution.api._objects.watched_calls import saved_values
 from execution.api.redaction import secrets_of
 from execution.api.user_code import UserCodeError
 from execution.catalog import CatalogEntry

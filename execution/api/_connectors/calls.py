@@ -19,8 +19,7 @@ from weakref import WeakKeyDictionary
 from pydantic import BaseModel
 
 from _remit.error_codes import ErrorCode
-from execution.api._change_results import show_changes
-from execution.api._connector import (
+from execution.api._connectors.definition import (
     MEMO_CHARS_MAX,
     STATE_BYTES_MAX,
     WRITE_TIMEOUT_S_MAX,
@@ -33,16 +32,17 @@ from execution.api._connector import (
     Write,
     with_setup_name,
 )
-from execution.api._connector_memos import memo_of, pack_memo, result_in_plan
+from execution.api._connectors.memos import memo_of, pack_memo, result_in_plan
+from execution.api._connectors.partial_writes import as_completed, partial_receipt, run_completion
+from execution.api._connectors.slow_previews import preview_while_system_is_up
 from execution.api._excerpts import excerpt
-from execution.api._lossy_writes import refuse_lossy_changes, unchecked_mask_warning
-from execution.api._partial_writes import as_completed, partial_receipt, run_completion
-from execution.api._restored_calls import has_only_placeholders
-from execution.api._saved_secrets import encrypted
-from execution.api._slow_previews import preview_while_system_is_up
+from execution.api._objects.restored_calls import has_only_placeholders
+from execution.api._objects.saved_secrets import encrypted
+from execution.api._objects.watched_calls import saved_values
+from execution.api._previews.change_results import show_changes
+from execution.api._previews.lossy_writes import refuse_lossy_changes, unchecked_mask_warning
 from execution.api._undo.notes import mask_notes, note_changes
 from execution.api._watch import for_journal
-from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
 from execution.api.model import Check, Compensation, Function, Intent, Result, Step
 from execution.api.redaction import contains_secret, mask_secrets, secrets_of

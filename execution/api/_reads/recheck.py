@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.api._write_checks import run_write_check
+from execution.api._reads.write_checks import run_write_check
 from execution.core._calls.attachments import full_receipt, opened_receipt
 from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.check_fields import PreviewData

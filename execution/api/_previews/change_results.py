@@ -10,7 +10,7 @@ from dataclasses import asdict, replace
 from functools import cache
 from typing import Any, Final
 
-from execution.api._compare import DIFF_CHARS_MAX, own_result
+from execution.api._previews.compare import DIFF_CHARS_MAX, own_result
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
@@ -37,7 +37,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         changes: What the call will do.
         fields: More fields for the result's `data`.
     """
-    from execution.api._lossy_writes import lost_text_fields_of  # only workers get here
+    from execution.api._previews.lossy_writes import lost_text_fields_of  # only workers get here
 
     secrets = secrets_of(ctx.settings)
     diff = diff_of_changes(changes, secrets)

@@ -18,8 +18,8 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.admission._reads import check_authority, read_restriction_scopes
 from execution.api._excerpts import safe_media
-from execution.api._read_deadlines import read_deadline
-from execution.api._recheck import run_recheck
+from execution.api._reads.deadlines import read_deadline
+from execution.api._reads.recheck import run_recheck
 from execution.api.redaction import MASK, REDACTED, contains_secret, without_credentials
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.bus._signals import FAST_POLL_S, NEW_READ

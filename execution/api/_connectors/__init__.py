@@ -1,0 +1,1 @@
+"""Describes a connector, and runs its previews, writes and undos."""

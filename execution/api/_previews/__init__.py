@@ -1,0 +1,1 @@
+"""Builds the results of the checks that show an approver what a write will change."""
