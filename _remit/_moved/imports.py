@@ -176,10 +176,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "execution.views.status": (
         "execution.admission.history:load_object_state",
-        "execution.views._change_requests:with_change_request",
+        "execution.views._stops.change_requests:with_change_request",
         "execution.views._plans.group_status:with_group_status",
-        "execution.views._readiness:with_plan_readiness",
-        "execution.views._readiness:with_readiness",
+        "execution.views._results.readiness:with_plan_readiness",
+        "execution.views._results.readiness:with_readiness",
         "execution.views.deadline:approve_by_ms",
         "execution.views.messages:say_to_user",
     ),

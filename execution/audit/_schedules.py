@@ -16,7 +16,7 @@ from execution.core.states import ApprovalState, EffectClass, ReviewKind
 from execution.engine.observer import Observer
 from execution.policy.approvers import Approvers, approval_problem
 from execution.store._commands import registry
-from execution.views._scheduled import is_reconfigured
+from execution.views._waits.scheduled import is_reconfigured
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,7 +30,7 @@ from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
 from execution.text._phrases import StepName, phrase, timestamp
 from execution.text._plurals import list_first
-from execution.views._responses import system_messages
+from execution.views._results.responses import system_messages
 
 SIGHTINGS: Final = frozenset({FactType.OBSERVED, FactType.VERIFIED, FactType.RULED})
 _READS_SHOWN: Final = 10

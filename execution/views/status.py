@@ -59,22 +59,22 @@ from execution.store.connection import Connection
 from execution.store.incarnation import clock_high_ms, installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views._connector_status import is_connector_call, with_connector_status
-from execution.views._losses import with_loss
-from execution.views._read_back import with_notices, with_possible_losses, with_read_back
-from execution.views._responses import step_results, system_messages
-from execution.views._same_object import with_later_write
-from execution.views._tool_calls import (
+from execution.views._results.connector_status import is_connector_call, with_connector_status
+from execution.views._results.losses import with_loss
+from execution.views._results.read_back import with_notices, with_possible_losses, with_read_back
+from execution.views._results.responses import step_results, system_messages
+from execution.views._results.tool_calls import (
     with_media_apart,
     with_refused_question,
     with_tool_error,
     with_tool_result,
     with_undeclared_arguments,
 )
-from execution.views._turns import with_turn
-from execution.views._undone import puts_back_shown_values, with_finished_undo, with_undo_status
-from execution.views._verification import Verification, verification_of
-from execution.views._withdrawn import with_withdrawal
+from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
+from execution.views._results.verification import Verification, verification_of
+from execution.views._stops.withdrawn import with_withdrawal
+from execution.views._waits.same_object import with_later_write
+from execution.views._waits.turns import with_turn
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import (
     MessageFacts,
@@ -255,7 +255,7 @@ class StatusReader:
         if presenter.suggests_version and (view.done or view.problems):
             view = replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
         if view.done and intent and root.error_code == RejectionReason.CHANGES_REQUESTED.code:
-            from execution.views._change_requests import with_change_request
+            from execution.views._stops.change_requests import with_change_request
 
             return with_change_request(conn, view, presenter, intent.revised_by)
         return view
@@ -288,7 +288,7 @@ class StatusReader:
         self, conn: Connection, view: CommandView, saga: SagaState, *, with_contents: bool
     ) -> CommandView:
         from execution.views._plans.group_status import with_group_status  # only plans need these
-        from execution.views._readiness import with_plan_readiness
+        from execution.views._results.readiness import with_plan_readiness
 
         # The calls are read on the same connection, so they come from the same snapshot as their plan.
         status_of_call = partial(self._load_status_view, conn)
@@ -307,7 +307,7 @@ class StatusReader:
         view = with_connector_status(view, saga, self._catalog)
         view = self._with_lasting_outage(view, saga)
         if runs_in_batches(saga) or has_stopped_early(saga.root) or has_skipped_some(saga.root):
-            from execution.views._batches import with_batch_status, with_partial_undos, with_shortfall
+            from execution.views._results.batches import with_batch_status, with_partial_undos, with_shortfall
 
             view = with_batch_status(view, saga, self._clock.now_ms())
             view = with_shortfall(view, saga)
@@ -315,7 +315,7 @@ class StatusReader:
         view = self._with_preview_progress(conn, view, saga)
         view = with_notices(view, saga)
         if is_connector_call(saga, self._catalog):
-            from execution.views._readiness import with_readiness
+            from execution.views._results.readiness import with_readiness
 
             view = with_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         view = self._with_schedule_obstacle(conn, view, saga)
@@ -325,7 +325,7 @@ class StatusReader:
     def _with_schedule_obstacle(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         if view.state != Blocker.SCHEDULED:
             return view
-        from execution.views._scheduled import with_schedule_obstacle  # most statuses do not need it
+        from execution.views._waits.scheduled import with_schedule_obstacle  # most statuses do not need it
 
         return with_schedule_obstacle(conn, view, saga, self._catalog)
 
@@ -333,7 +333,7 @@ class StatusReader:
         """Add what is wrong with the system that the command waits for."""
         if view.waiting_for is None or view.waiting_for.system is None:
             return view
-        from execution.views._condition_status import with_condition  # most statuses do not need it
+        from execution.views._waits.condition_status import with_condition  # most statuses do not need it
 
         return with_condition(conn, view, saga, self._catalog, self._clock.now_ms())
 
@@ -342,14 +342,14 @@ class StatusReader:
         was_given_up = view.done and view.ending == "failed" and is_outage(view.error_code)
         if not (was_given_up and is_connector_call(saga, self._catalog) and outcome_of(saga) is Outcome.FAILED):
             return view
-        from execution.views._condition_status import as_given_up
+        from execution.views._waits.condition_status import as_given_up
 
         return as_given_up(view)
 
     def _with_preview_progress(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         if saga.root.lease_owner is None:
             return view
-        from execution.views._preview_progress import with_preview_progress  # most statuses do not need it
+        from execution.views._waits.preview_progress import with_preview_progress  # most statuses do not need it
 
         return with_preview_progress(conn, view, saga, self._clock.now_ms())
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from execution.catalog import Catalog
 from execution.ports import Ports, Severity, Symptom
 from execution.proposal import Proposal
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from server.agent_api._proposals.undo import UndoAuthorizer
 from server.agent_api._requests import UndoCall
 from server.agent_api.callers import Caller

@@ -20,7 +20,7 @@ from execution.core.events import canonical
 from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store.connection import Connection
-from execution.views import _access_end as expiry
+from execution.views._waits import access_end as expiry
 from server._access import tokens
 from server._permissions.operators import known_operators
 from server.configuration.loader import load_config

@@ -12,7 +12,7 @@ from execution.store._access import authority
 from execution.store._access.renewals import REPLACED_BY, renewal_chain
 from execution.store._commands import acts
 from execution.store.connection import Connection
-from execution.views._access_end import is_served_by_up
+from execution.views._waits.access_end import is_served_by_up
 from server._access.signing import ActingOperator
 from server._access.widening import decision_gains
 from server.configuration.roles import OperatorVerb

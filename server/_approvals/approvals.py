@@ -45,7 +45,7 @@ from execution.store.connection import Connection
 from execution.text._phrases import Timestamp, phrase
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
-from execution.views._tool_calls import undeclared_arguments
+from execution.views._results.tool_calls import undeclared_arguments
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.operation_errors import explain_refusals

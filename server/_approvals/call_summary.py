@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from execution.core._calls.changes import Change, ChangeAction
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import undoes
-from execution.views._change_lists import UNKNOWN, count_changes, signed_changes
+from execution.views._results.change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.request import CustomApprovalScreen
 from server._approvals.stored_wording import is_exception
 

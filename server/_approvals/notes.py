@@ -27,7 +27,7 @@ from execution.store._objects.same_object import Unfinished
 from execution.store._reads.rechecks import find_recheck, found_change
 from execution.store.connection import Connection
 from execution.text._phrases import Quotation, phrase
-from execution.views._same_object import notes_for_approver
+from execution.views._waits.same_object import notes_for_approver
 from execution.views.titles import command_title
 from server._approvals.related_requests import request_notes
 from server._approvals.run_time import run_time_notes

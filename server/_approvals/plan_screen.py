@@ -12,7 +12,7 @@ from execution.ports._site_parts import SEARCH_FIELD
 from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
 from execution.text.invisible_chars import escape_invisible
-from execution.views._change_lists import is_undo, plan_sum
+from execution.views._results.change_lists import is_undo, plan_sum
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, picture_of_call

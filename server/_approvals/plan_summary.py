@@ -18,7 +18,7 @@ from execution.core._plans.groups import Reversibility
 from execution.proposal import CallView
 from execution.text._plurals import plural
 from execution.text.invisible_chars import escape_invisible
-from execution.views._change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
+from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import lookalike_warnings

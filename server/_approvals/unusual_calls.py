@@ -10,7 +10,7 @@ from typing import Final
 
 from execution.core._calls.changes import Change, ChangeAction
 from execution.proposal import CallView
-from execution.views._change_lists import changes_of
+from execution.views._results.change_lists import changes_of
 from execution.views.titles import shorten_title
 
 SIMILAR_CALLS_MIN: Final = 5

@@ -8,7 +8,7 @@ from execution.catalog import Catalog
 from execution.store._fleet import conditions
 from execution.store._fleet.conditions import CONTACT, ConditionReport
 from execution.store.connection import Connection
-from execution.views._conditions import Condition, reported_as
+from execution.views._waits.conditions import Condition, reported_as
 from server._conditions.findings import WORDPRESS
 from server._conditions.waiting import current_outages
 from server._conditions.webhooks import webhook_conditions

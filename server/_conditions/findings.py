@@ -10,7 +10,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._decisions.outage import CREDENTIALS_REJECTED, LOGIN_REFUSED, SYSTEM_CHANGED, is_outage
 from execution.store._fleet.conditions import CONTACT, ConditionReport
 from execution.text._plurals import list_first
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from execution.views.causes import explain_transport_error
 from server.installation import Installation
 

@@ -8,7 +8,7 @@ from capabilities.resources import AGENT_PREFIX
 from execution.store._commands import outcome_queue
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
-from execution.views._conditions import WEBHOOK_FAILING, Condition
+from execution.views._waits.conditions import WEBHOOK_FAILING, Condition
 
 FAILING_AFTER_MS: Final = 60_000
 """A shorter failure, such as a restart of the receiver, is no condition."""

@@ -22,8 +22,7 @@ from execution.store._objects import name_index
 from execution.store._objects.name_index import NEWEST, RootRow, Write
 from execution.store.connection import Connection
 from execution.text._plurals import plural
-from execution.views._change_lists import PAST
-from execution.views._changed_objects import (
+from execution.views._history.changed_objects import (
     ChangedObject,
     changed_objects,
     indexed_names,
@@ -32,6 +31,7 @@ from execution.views._changed_objects import (
     names_to_look_up,
     normalize,
 )
+from execution.views._results.change_lists import PAST
 from server._history.lookup import find_status
 from server._permissions.viewer import ADMINISTRATOR, Viewer
 from server.installation import Installation

@@ -15,7 +15,7 @@ from execution.store._commands import registry
 from execution.store._objects.same_object import later_on_same_object
 from execution.store._objects.undone import later_successes, undone_by
 from execution.store.connection import Connection
-from execution.views._changed_objects import ChangedObject, changed_objects, is_counted, normalize
+from execution.views._history.changed_objects import ChangedObject, changed_objects, is_counted, normalize
 from server._history.change_search import recent_writers
 from server.installation import Installation
 

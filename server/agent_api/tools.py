@@ -27,9 +27,9 @@ from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal
 from execution.store._batches.outage_log import OutageLog
 from execution.store.errors import StoreError
-from execution.views._access_end import BOT_INFIX
-from execution.views._change_requests import NO_REASON
-from execution.views._same_object import warnings_for_agent
+from execution.views._stops.change_requests import NO_REASON
+from execution.views._waits.access_end import BOT_INFIX
+from execution.views._waits.same_object import warnings_for_agent
 from server.agent_api._advice.access_notes import AccessNotes
 from server.agent_api._brief_tools import brief_texts
 from server.agent_api._proposals.plans import PlanTool, authorize_plan

@@ -22,7 +22,7 @@ from execution.store._commands import registry
 from execution.store._commands.registry import PageCursor
 from execution.store._objects import name_index
 from execution.store.connection import Connection
-from execution.views._jobs import find_jobs, kinds_of_plan
+from execution.views._history.jobs import find_jobs, kinds_of_plan
 from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
 from server._access.agent_names import resolve_proposer
 from server._history.change_search import INCOMPLETE, SCOPE, ChangeSearch, FoundChange, search_changes

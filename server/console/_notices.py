@@ -10,7 +10,7 @@ from execution.core._principals import person_in_name
 from execution.policy.restrictions import ITSELF
 from execution.store._access import authority
 from execution.store._batches.lockstep import read_each
-from execution.views._conditions import WEBHOOK_FAILING
+from execution.views._waits.conditions import WEBHOOK_FAILING
 from server._access.access import agents_access
 from server._conditions.current import current_conditions
 from server.console._layout.wording import display_name, restriction_headline

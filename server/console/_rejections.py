@@ -13,7 +13,7 @@ from capabilities.keys import ACT_DOMAIN
 from execution.core.states import RejectionReason
 from execution.policy.signed_acts import act_statement
 from execution.store._commands.acts import OperatorAct
-from execution.views._change_requests import NO_REASON
+from execution.views._stops.change_requests import NO_REASON
 from server._access.signing import unsigned_act
 from server._history.lookup import find_status
 from server._permissions.refusals import cause_of

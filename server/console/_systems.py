@@ -11,7 +11,7 @@ from starlette.responses import Response
 from execution.catalog import ServerTool, ToolServer
 from execution.store._fleet import server_checks, workers
 from execution.store._fleet.server_checks import ServerCheck
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from server._conditions.current import current_conditions
 from server.console._inbox import load_views
 from server.console._notices import active_restrictions

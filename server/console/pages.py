@@ -25,7 +25,7 @@ from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
 from execution.store._objects.search import OPEN
-from execution.views._cancellation import describe_cancellation
+from execution.views._stops.cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search

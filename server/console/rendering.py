@@ -20,7 +20,7 @@ from execution.core._plans.step_runs import kind_label
 from execution.core.command import Command
 from execution.policy._permissions import Action
 from execution.text.invisible_chars import escape_invisible
-from execution.views._change_requests import NO_REASON
+from execution.views._stops.change_requests import NO_REASON
 from execution.views.causes import explain_transport_error
 from execution.views.objects import ArticleState
 from server._approvals.argument_layout import check_heading

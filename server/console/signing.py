@@ -27,8 +27,8 @@ from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
 from execution.text._phrases import OffPage, Quotation, join_phrases, parts_of
-from execution.views._cancellation import describe_cancellation
-from execution.views._change_requests import NO_REASON
+from execution.views._stops.cancellation import describe_cancellation
+from execution.views._stops.change_requests import NO_REASON
 from execution.views.review_case import load_review_case
 from server._access.freezes import describe_scope
 from server._access.signing import next_act_time_ms, unsigned_act

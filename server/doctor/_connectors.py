@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from execution.ports import Ports, Severity, Symptom
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from server.doctor.outages import condition_symptoms
 from server.doctor.report import WAITING, CheckResult, DoctorReport, label_symptoms
 from server.installation import Installation

@@ -7,7 +7,7 @@ from functools import partial
 
 from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
-from execution.views._conditions import WEBHOOK_FAILING, Condition
+from execution.views._waits.conditions import WEBHOOK_FAILING, Condition
 from server._conditions.current import current_conditions
 from server.doctor.report import FAILING, WAITING
 from server.installation import Installation

@@ -39,7 +39,7 @@ from execution.simulation.loop import SimulatedProcess
 from execution.simulation.monitors.witness import Invariant
 from execution.store._access import authority
 from execution.store.writer import Store
-from execution.views._read_back import notices_of
+from execution.views._results.read_back import notices_of
 from server.intents._connectors.clients import ConnectorClients
 from server.intents._connectors.writes import WriteTool
 

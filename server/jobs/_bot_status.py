@@ -15,7 +15,7 @@ from typing import Final
 from capabilities._access_limits import AccessLimits
 from execution.store._access import authority
 from execution.store.connection import Connection
-from execution.views._access_end import renewal_reminder
+from execution.views._waits.access_end import renewal_reminder
 from server._permissions.person_limits import bot_agent
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import ClientSection, Settings

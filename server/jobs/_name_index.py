@@ -13,7 +13,7 @@ from execution.store._commands.registry import PageCursor
 from execution.store._objects import name_index
 from execution.store._objects.name_index import RootRow, Write
 from execution.store.connection import Connection
-from execution.views._changed_objects import changed_objects, indexed_names
+from execution.views._history.changed_objects import changed_objects, indexed_names
 from server.installation import Installation
 from server.jobs import schedule
 from server.jobs._search_blocks import build_search_blocks

@@ -68,7 +68,7 @@ def access_reminders(settings: Settings, now_ms: int, conn: Connection) -> list[
 
 
 def _ending_agent(agent: str, decision: authority.StoredDecision, now_ms: int) -> Reminder | None:
-    from execution.views import _access_end as expiry
+    from execution.views._waits import access_end as expiry
 
     status = expiry.describe_end(decision, now_ms)
     is_served = expiry.is_served_by_up(decision)
@@ -105,7 +105,7 @@ def _reconfigured_changes(conn: Connection, tenant: str, catalog: Catalog) -> It
     if not scheduled:
         return
     from execution.store._batches.lockstep import read_each
-    from execution.views._scheduled import is_reconfigured, reconfiguration_fix
+    from execution.views._waits.scheduled import is_reconfigured, reconfiguration_fix
 
     sagas = read_each(conn, scheduled, registry.load_saga)
     changed = read_each(conn, sagas, lambda conn, saga: is_reconfigured(conn, saga, catalog))

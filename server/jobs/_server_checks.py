@@ -21,7 +21,7 @@ from execution.store._access import authority
 from execution.store._fleet import conditions, server_checks
 from execution.store._fleet.conditions import CONTACT, ConditionReport
 from execution.store._fleet.server_checks import ServerCheck
-from execution.views._conditions import Condition, ConditionState, reported_as
+from execution.views._waits.conditions import Condition, ConditionState, reported_as
 from server._conditions import findings
 from server._conditions.findings import WORDPRESS, Explanation
 from server._conditions.reporting import clear_change, report_change

@@ -14,7 +14,7 @@ from execution.ports.alerts import Alert
 from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.writer import Store
-from execution.views._conditions import WEBHOOK_FAILING, Condition, ConditionState
+from execution.views._waits.conditions import WEBHOOK_FAILING, Condition, ConditionState
 from server._conditions.current import current_conditions
 from server._conditions.waiting import DUE_WITHIN_MS, SystemOutage, current_outages
 from server.jobs import schedule

@@ -12,8 +12,8 @@ from execution.core.command import parse_params
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
-from execution.views._change_lists import plan_sum
 from execution.views._plans.groups import load_group
+from execution.views._results.change_lists import plan_sum
 from execution.views.titles import command_title
 
 _LINK: Final = re.compile(r"\S*://\S*|\bwww\.\S+|[\w.-]+\.[a-z]{2,}[/?]\S*", re.IGNORECASE)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.signed_changes import UNKNOWN, signed_changes
 from execution.core._calls.undo import undoes
-from execution.views._change_lists import changes_of
+from execution.views._results.change_lists import changes_of
 from server._approvals.all_changes import signed_results
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import CustomApprovalScreen, RequestScreen

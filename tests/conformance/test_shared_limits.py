@@ -13,7 +13,7 @@ from execution.engine.throttle import SystemPaused, Throttle, ThrottleRules
 from execution.store import rate_limits
 from execution.store.opening import open_store
 from execution.store.rate_limits import Rate, SharedRates
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from server._setup import upgrade
 from server.jobs import outages, schedule
 from server.rate_limit import RateLimiter

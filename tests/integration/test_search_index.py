@@ -15,7 +15,7 @@ from execution.store._commands import registry, search_blocks
 from execution.store._commands.search_query import TextQuery
 from execution.store._drivers.engine import database_url, writer_engine
 from execution.store.opening import VERSION_TABLE
-from execution.views._jobs import find_jobs
+from execution.views._history.jobs import find_jobs
 from execution.views.search import SearchCriteria, search
 from server.jobs import _name_index
 from server.jobs._search_blocks import build_search_blocks

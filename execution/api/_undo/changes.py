@@ -12,7 +12,7 @@ from execution.api.redaction import secrets_of
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.text._plurals import plural
-from execution.views._change_lists import PLAIN_KIND
+from execution.views._results.change_lists import PLAIN_KIND
 from execution.views.titles import shorten_title
 
 _OPPOSITE: Final = {ChangeAction.CREATE: ChangeAction.DELETE, ChangeAction.DELETE: ChangeAction.CREATE}

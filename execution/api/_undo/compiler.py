@@ -54,7 +54,7 @@ from execution.store._commands.registry import load_saga
 from execution.store._commands.saved_values import load_saved_values
 from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
-from execution.views._read_back import is_only_accepted
+from execution.views._results.read_back import is_only_accepted
 from execution.views.titles import command_title
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from execution.proposal import IntakeRefused, Proposal
 from execution.store._commands import registry
 from execution.store._objects.agent_writes import unfinished_plans
 from execution.store.connection import Connection
-from execution.views._access_end import BOT_INFIX
 from execution.views._plans.groups import CallState, state_of_call
+from execution.views._waits.access_end import BOT_INFIX
 
 STAYS_MAX: Final = 1_000
 """One page lists about this many commands that stay. Older ones are left to the command for the rest."""

@@ -11,8 +11,8 @@ from execution.core.command import SagaState
 from execution.store._objects.same_object import overwritten_among
 from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
-from execution.views._read_back import changed_nothing
-from execution.views._verification import Verification, verification_of
+from execution.views._results.read_back import changed_nothing
+from execution.views._results.verification import Verification, verification_of
 from execution.views.summary import summarize_saga
 
 

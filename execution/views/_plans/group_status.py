@@ -32,12 +32,12 @@ from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.text._phrases import OffPage, join_phrases, with_review_hint
 from execution.text._plurals import plural
-from execution.views._change_lists import plan_sum
-from execution.views._connector_status import is_connector_call
 from execution.views._plans.groups import CallState, load_group
-from execution.views._read_back import notices_of
-from execution.views._responses import step_results
-from execution.views._verification import Verification
+from execution.views._results.change_lists import plan_sum
+from execution.views._results.connector_status import is_connector_call
+from execution.views._results.read_back import notices_of
+from execution.views._results.responses import step_results
+from execution.views._results.verification import Verification
 from execution.views.messages import WORKING
 from execution.views.outages import describe_outage
 from execution.views.titles import command_title

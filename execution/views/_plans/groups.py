@@ -42,8 +42,8 @@ from execution.store._commands import registry
 from execution.store._commands.groups import load_documents
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
-from execution.views._change_lists import is_undo, signed_changes
-from execution.views._readiness import wait_notes
+from execution.views._results.change_lists import is_undo, signed_changes
+from execution.views._results.readiness import wait_notes
 from execution.views.titles import shorten_title, undeclared_warning
 
 

@@ -45,10 +45,10 @@ from execution.store._commands.groups import load_document, load_documents
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
-from execution.views._change_lists import changes_of
 from execution.views._plans.groups import CallState, load_group
 from execution.views._plans.work_totals import Tally, Total
-from execution.views._undone import is_undone_as_shown
+from execution.views._results.change_lists import changes_of
+from execution.views._results.undone import is_undone_as_shown
 from execution.views.titles import command_title
 
 REASONS: Final = {

@@ -33,8 +33,7 @@ from execution.store._objects import name_index
 from execution.store._objects.name_index import RootRow
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
-from execution.views._batches import describe_count
-from execution.views._changed_objects import (
+from execution.views._history.changed_objects import (
     ChangedObject,
     changed_objects,
     indexed_names,
@@ -42,7 +41,8 @@ from execution.views._changed_objects import (
     names_to_look_up,
     normalize,
 )
-from execution.views._read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
+from execution.views._results.batches import describe_count
+from execution.views._results.read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
 from server._history.audit.entry import Entry, Match, system_name
 from server._history.audit.query import AuditQuery
 from server._history.audit.values import value_entries

@@ -9,7 +9,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
-from execution.views._changed_objects import normalize
+from execution.views._history.changed_objects import normalize
 from server.exits import CommandFailed, ExitCode
 
 _DAY: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")

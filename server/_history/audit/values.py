@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core._calls.changes import Change, DecimalText
-from execution.views._change_lists import PAST
-from execution.views._changed_objects import ChangedObject, is_counted
+from execution.views._history.changed_objects import ChangedObject, is_counted
+from execution.views._results.change_lists import PAST
 from server._history.audit.entry import Entry
 from server._history.csv_cells import csv_fields
 

@@ -10,7 +10,7 @@ from execution.ports import Clock
 from execution.store._access import authority
 from execution.store.errors import StoreError
 from execution.store.writer import Store
-from execution.views._access_end import WARNING_MS, describe_end, renewal_advice
+from execution.views._waits.access_end import WARNING_MS, describe_end, renewal_advice
 from server.agent_api.results import CommandList, CommandStatus, ReadResult
 
 _Result = TypeVar("_Result", CommandList, CommandStatus, ReadResult)

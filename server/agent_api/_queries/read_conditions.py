@@ -6,7 +6,7 @@ from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.store._fleet import conditions
 from execution.store.connection import Connection
-from execution.views._conditions import Condition, ConditionState, reported_as
+from execution.views._waits.conditions import Condition, ConditionState, reported_as
 
 
 def condition_advice(catalog: Catalog, throttle: str, code: str, conn: Connection) -> str:

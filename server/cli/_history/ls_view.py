@@ -184,7 +184,7 @@ def _format_state(view: CommandView) -> str:
     if view.error_code == SKIPPED_SOME:
         return f"{view.state}, some rows skipped"
     if view.progress:
-        from execution.views._batches import describe_count
+        from execution.views._results.batches import describe_count
 
         return f"{view.state} ({describe_count(view.progress)})"
     if view.done and view.ending in ("withdrawn", "rejected", "cancelled"):

@@ -15,7 +15,7 @@ from execution.store._approvals import pending
 from execution.store._commands import registry
 from execution.store._fleet import server_checks
 from execution.store.connection import Connection
-from execution.views._conditions import Condition, ConditionState
+from execution.views._waits.conditions import Condition, ConditionState
 from server._conditions.current import current_conditions
 from server.cli.options import with_home
 from server.configuration.loader import Config, environment_variable

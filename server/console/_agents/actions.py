@@ -10,7 +10,7 @@ from capabilities.resources import AGENT_PREFIX
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.core._principals import PERSON
 from execution.store._commands.acts import OperatorAct
-from execution.views._change_requests import NO_REASON
+from execution.views._stops.change_requests import NO_REASON
 from server._access.signing import recording_act, unsigned_act
 from server._approvals.approvals import explain_refusals
 from server._repair.agent_work import NothingToUndo, fields_to_sign, find_work

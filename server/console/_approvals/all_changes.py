@@ -15,7 +15,7 @@ from execution.core._calls.all_changes import unpack
 from execution.core._calls.changes import Change
 from execution.core._calls.deleted_copies import unpack_copy
 from execution.store._commands import registry
-from execution.views._read_back import step_fields
+from execution.views._results.read_back import step_fields
 from server._approvals import approvals
 from server._approvals.all_changes import as_csv, cut_values_note, fields_of, load_signed_results, matching
 from server._history.lookup import find_status

@@ -9,7 +9,7 @@ from typing import Any, Final
 from execution.core._calls.all_changes import unpack_keys
 from execution.store._approvals.signed_results import results_of_pending
 from execution.store.connection import Connection
-from execution.views._change_lists import signed_changes
+from execution.views._results.change_lists import signed_changes
 from server._approvals import approvals
 from server._approvals.all_changes import signed_results
 from server.installation import Installation

@@ -19,7 +19,7 @@ from execution.proposal import ApprovalView, CallView, CommandView
 from execution.store._batches.lockstep import read_each
 from execution.store.connection import Connection
 from execution.text._phrases import join_phrases
-from execution.views._change_lists import changes_of
+from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
 from server._approvals.call_summary import summarize_call

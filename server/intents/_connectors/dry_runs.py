@@ -18,7 +18,7 @@ from execution.api.user_code import call_user_code
 from execution.core._calls.changes import Change, ChangeList, is_decimal
 from execution.core._calls.tools import PLAN_DRY_RUN, dry_run_name
 from execution.core._plans.groups import CALLS_MAX
-from execution.views._change_lists import count_changes
+from execution.views._results.change_lists import count_changes
 from server.intents._connectors.arguments import ToolModel
 
 _CHANGES_MAX: Final = 10

@@ -18,7 +18,7 @@ from execution.core._decisions.outage import BUSY
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.ports import Ports
 from execution.ports._reads import ReadFailed, ReadOperation, ReadRequest
-from execution.views._conditions import Condition
+from execution.views._waits.conditions import Condition
 from server._conditions.findings import with_system_name
 from server.intents._connectors.arguments import ToolModel
 

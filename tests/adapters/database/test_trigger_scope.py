@@ -7,7 +7,7 @@ from capabilities._access_limits import NO_LIMITS
 from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, STATE_FIELD
 from execution.core._plans.same_finding import same_finding
 from execution.policy._write_limits import limit_problem
-from execution.views._change_lists import count_changes
+from execution.views._results.change_lists import count_changes
 from remit import Result
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import serial, stamp, trigger

@@ -6,7 +6,7 @@ from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import DIFF_FIELD
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
-from execution.views._change_lists import plan_sum, signed_changes
+from execution.views._results.change_lists import plan_sum, signed_changes
 from server._approvals.plan_summary import summarize_plan
 
 

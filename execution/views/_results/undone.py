@@ -19,7 +19,7 @@ from execution.store._commands import registry
 from execution.store._commands.saved_values import load_saved_values
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
-from execution.views._read_back import is_only_accepted, was_stored_differently
+from execution.views._results.read_back import is_only_accepted, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
 
 

@@ -15,7 +15,7 @@ from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERRO
 from execution.core.command import SagaState
 from execution.core.states import State
 from execution.proposal import CommandView, StatusMessage
-from execution.views._read_back import ACCEPTED, notices_of, step_fields
+from execution.views._results.read_back import ACCEPTED, notices_of, step_fields
 from execution.views.titles import undeclared_warning
 
 _ASKED: Final = "tried to ask you a question (MCP elicitation), which Remit refused"

@@ -11,7 +11,7 @@ from execution.core._calls.batches import shortfall_of
 from execution.core._calls.existing import steps_found_existing
 from execution.core._calls.losses import is_lost
 from execution.core.command import SagaState
-from execution.views._read_back import was_stored_differently
+from execution.views._results.read_back import was_stored_differently
 from execution.views.messages import presenter_of
 from execution.views.summary import SagaSummary
 

@@ -15,7 +15,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
-from execution.views._change_lists import signed_changes
+from execution.views._results.change_lists import signed_changes
 from execution.views.search import search_words
 
 _ROW: Final = "row"

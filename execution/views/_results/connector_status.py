@@ -18,7 +18,7 @@ from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.proposal import CommandView
 from execution.text._phrases import OffPage, phrase
-from execution.views._change_lists import count_changes, signed_changes
+from execution.views._results.change_lists import count_changes, signed_changes
 from execution.views.messages import WORKING
 
 _PREVIEWING: Final = "Remit is preparing the preview, and has changed nothing."

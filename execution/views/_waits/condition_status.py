@@ -13,7 +13,7 @@ from execution.proposal import CommandView
 from execution.store._fleet import conditions
 from execution.store._fleet.conditions import ConditionReport
 from execution.store.connection import Connection
-from execution.views._conditions import Condition, reported_as
+from execution.views._waits.conditions import Condition, reported_as
 from execution.views.messages import outage_sentences
 from execution.views.outages import describe_outage, describe_wait, systems_of_plan
 

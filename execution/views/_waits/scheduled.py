@@ -11,7 +11,7 @@ from execution.proposal import CommandView
 from execution.store._commands.groups import load_documents
 from execution.store._fleet import conditions
 from execution.store.connection import Connection
-from execution.views._conditions import Condition, reported_as
+from execution.views._waits.conditions import Condition, reported_as
 from execution.views.deadline import unused_reauthorizations
 from execution.views.outages import systems_of_plan
 

@@ -27,7 +27,7 @@ from execution.store._commands.registry import load_saga
 from execution.store._objects.undone import is_whole_undo, undos_of
 from execution.store.connection import Connection
 from execution.text._phrases import phrase, with_review_hint
-from execution.views._read_back import was_stored_differently
+from execution.views._results.read_back import was_stored_differently
 
 _MEASURED_BATCHES: Final = 20
 _GAP_MS_MAX: Final = 2_000

@@ -1,0 +1,1 @@
+"""Finds past jobs and the objects that they changed."""

@@ -1,0 +1,1 @@
+"""The status of a command that was cancelled, withdrawn or sent back."""

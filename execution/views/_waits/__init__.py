@@ -1,0 +1,1 @@
+"""The parts of a status that say what a command waits for."""
