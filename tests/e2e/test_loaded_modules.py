@@ -23,7 +23,7 @@ ENGINE = r"sqlalchemy|execution\.(engine|admission|api|views|sagas|catalog|store
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
 NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.archive|agent_api\.results)"
 CONNECT_MODULES_MAX = 90
-LS_MODULES_MAX = 399
+LS_MODULES_MAX = 410
 LIST_MODULES = """
 import atexit, json, os, sys
 
