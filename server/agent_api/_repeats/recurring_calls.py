@@ -56,7 +56,7 @@ class RecurringCalls:
             await self.store.transact(record, locks=deliveries.LOCKS)
 
     def _needs_record(self, view: CommandView) -> bool:
-        """`_repeated_calls` asks about the delivery of plans, and of calls that repeat when they no longer show."""
+        """`repeated_calls` asks about the delivery of plans, and of calls that repeat when they no longer show."""
         intent = self.catalog.intents.get(f"propose_{view.intent.lower()}")
         return view.group is not None or self.includes(view.intent) or (intent is not None and bool(intent.repeats))
 
