@@ -77,7 +77,7 @@ _SHORTFALLS: Final = {
         "was lost since, as an audit found, probably in a restore or a failover",
         "were lost since, as an audit found, probably in a restore or a failover",
     ),
-    Verification.STORED_DIFFERENTLY: ("ran, but the system did not store everything as it was approved",) * 2,
+    Verification.STORED_DIFFERENTLY: ("ran, but the system does not show everything as it was approved",) * 2,
     Verification.PAGE_UNCHECKED: (
         "is stored, but Remit could not check its public page",
         "are stored, but Remit could not check their public pages",

@@ -225,7 +225,7 @@ def _reservation(saga: SagaState, view: CommandView) -> str:
     if shortfall := shortfall_of(saga):
         return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
     if was_stored_differently(saga):
-        return " ".join(["The system did not store everything as it was approved.", *notices_of(saga)])
+        return " ".join(["After the write, the system did not show all that was approved.", *notices_of(saga)])
     if is_only_accepted(saga) or was_merged(saga):
         return " ".join(notices_of(saga))
     return ""
