@@ -59,7 +59,7 @@ class Profile:
 
     def with_other_tools(self, tables: Tables) -> Profile:
         """Return the profile with `others` for the writes that it does not name, such as those of a later release."""
-        unnamed = {name: self.others for name, table in tables.items() if self.others and table["mode"] == "ask"}
+        unnamed = {name: self.others for name, table in tables.items() if self.others and table.get("mode") == "ask"}
         return replace(self, tools={**unnamed, **self.tools})
 
     def for_version(self, version: str) -> Profile:
