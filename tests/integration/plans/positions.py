@@ -97,6 +97,8 @@ async def staged(desk, proxy, *scope):
     async with open_installation(load_config(desk.home, token_file=desk.home / "tokens/writer")) as at:
         stage = Stage(desk, at, proxy)
         try:
+            # A read fails with `no_worker` after five seconds, which a start can take on a busy machine.
+            await until(lambda: stage.worker.log.exists() and "worker is up" in stage.worker.log.read_text())
             yield stage
         finally:
             stage.worker.end()
