@@ -200,10 +200,14 @@ class PreviewData:
         """Return a copy with the fields that `other` has."""
         return PreviewData.of(self.stored() | other.stored())
 
-    def with_warning(self, warning: str, kind: WarningKind) -> PreviewData:
-        """Return a copy with the warning after those that it has. An empty text adds nothing."""
+    def with_warning(self, warning: str, kind: WarningKind | None = None) -> PreviewData:
+        """Return a copy with the warning after those that it has. An empty text adds nothing.
+
+        Without a kind, the warning is classified by its wording.
+        """
         if not warning:
             return self
+        kind = kind or WarningKind.from_wording(warning)
         text = f"{self.warning} {warning}" if self.warning else warning
         most_serious = WarningKind.LOSS if self.warns_of_loss else kind
         return replace(self, warning=text, warning_kind=most_serious.value)

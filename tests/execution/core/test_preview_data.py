@@ -33,3 +33,8 @@ def test_only_a_warning_without_a_kind_is_judged_by_its_words():
     assert not PreviewData().with_warning("lost for good.txt is large.", WarningKind.CAUTION).warns_of_loss
     assert PreviewData.of({"remit_warning": "Remit does not save it."}).warns_of_loss
     assert not PreviewData.of({"remit_warning": "It is slow."}).warns_of_loss
+
+
+def test_a_warning_without_a_kind_is_classified_by_its_wording():
+    assert PreviewData().with_warning("Its rows are lost for good.").warns_of_loss
+    assert not PreviewData().with_warning("The file is large.").warns_of_loss
