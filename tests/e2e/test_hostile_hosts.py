@@ -34,7 +34,7 @@ from tests.e2e.world import ARTICLE, Home
 from tests.support.diagnostics import collecting, measuring
 
 END_MAX_S: Final = 60.0
-PUBLISHED: Final = "ddb4d4b22ae1519d699e4070c5b039c353ee3720d4d2f58d2502b0263bbb0f27"
+PUBLISHED: Final = "38adcac379aaf65cde45f5ba8144904e29499e085afe28f17a34c64ad0b9b04f"
 """SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150
 OWN_PLACES: Final = ("tokens", "operators", "keys", "secrets", "clients")
