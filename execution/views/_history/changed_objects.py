@@ -15,6 +15,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
+from execution.text._whole_words import has_words
 from execution.views._results.change_lists import signed_changes
 from execution.views.search import search_words
 
@@ -51,9 +52,9 @@ class ChangedObject:
         return [*_value_lines("-", self.change.before), *_value_lines("+", self.change.after)]
 
     def contains(self, text: str) -> bool:
-        """Whether the name or a changed value has these normalized words. `customer 4` is not in `customer 41`."""
+        """Whether the name or a changed value has these normalized words."""
         values = normalize(" ".join([self.change.name, *self.lines()]))
-        return re.search(rf"(?<!\w){re.escape(text)}(?!\w)", values) is not None
+        return has_words(values, text)
 
 
 def normalize(text: str) -> str:
