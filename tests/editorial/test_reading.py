@@ -80,7 +80,8 @@ async def test_a_bulk_edit_names_its_posts_and_shows_their_search_results(real_r
     with with_plugins(wordpress):
         posts = [await room.write(title=title, content=paragraph("Boil 10.")) for title in ("Plum jam", "Tea & cake")]
         edits = [await edit_of(room, each) | {"meta_description": f"Recipe {each['id']}"} for each in posts]
-        plan = await room.propose(more_edits=[edits[0], edits[1] | swap("10", "12")])
+        # A description with the new text would count as the same replacement, and a post's ID can have any digits.
+        plan = await room.propose(more_edits=[edits[0], edits[1] | swap("10", "twice")])
         page = await page_of(olivia, plan)
     title = "Change the meta description and text of “Plum jam” and “Tea & cake”"
     assert (title in text(page), title in text(await olivia.get("/"))) == (True, True)
@@ -90,7 +91,7 @@ async def test_a_bulk_edit_names_its_posts_and_shows_their_search_results(real_r
         assert (post["link"] in result, f"Recipe {post['id']}" in result) == (True, True)
     assert (await terminal(room, plan)).count("Search result, after:") == 2
     assert f"<ins><bdi>Recipe {posts[0]['id']}</bdi></ins>" in page.text
-    assert ("Changes to the content" in text(page), "“Boil 10” → “Boil 12”" in text(page)) == (True, True)
+    assert ("Changes to the content" in text(page), "“Boil 10” → “Boil twice”" in text(page)) == (True, True)
 
 
 async def test_a_row_has_its_picture_and_a_replaced_picture_is_shown_as_one(real_room, olivia):

@@ -8,6 +8,7 @@ from html import unescape
 from typing import Final
 
 from execution.text._plurals import list_few
+from execution.text._whole_words import has_words
 from execution.text.html_tokens import tokenize_html
 from execution.text.invisible_chars import escape_invisible
 from server.agent_api.arguments import TITLE_CHARS_MAX, ProposePublish
@@ -58,7 +59,7 @@ def _is_only(swap: Swap, own: Sequence[Swap], edit: ProposePublish) -> bool:
     renamed = [getattr(edit, name) for name in given if name in _TEXT_FIELDS]
     if len(renamed) + bool(own) != len(given):
         return False
-    return bool(given) and all(new and new in (text or "").casefold() for text in renamed)
+    return bool(given) and all(new and has_words((text or "").casefold(), new) for text in renamed)
 
 
 def _shared_value_title(edits: Sequence[ProposePublish]) -> str:
