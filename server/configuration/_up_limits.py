@@ -65,9 +65,14 @@ def last_start_options(home: Path) -> list[str]:
     return _read_if_present(home / OPTIONS_NAME).splitlines()
 
 
+def last_start_agent(home: Path) -> str:
+    """Return the agent of the latest `remit up`, or an empty string."""
+    return _read_if_present(home / "up.lock")
+
+
 def _limits_of_last_start(home: Path) -> dict[str, UpLimits]:
     """Releases up to 0.6.0 recorded only the latest start, with its agent in the lock file."""
-    agent = _read_if_present(home / "up.lock")
+    agent = last_start_agent(home)
     return {agent: UpLimits.of_options(last_start_options(home))} if agent else {}
 
 

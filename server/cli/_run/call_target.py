@@ -58,7 +58,18 @@ def _home_target(home: Path | None, token_file: Path | None, ca: Path | None) ->
     url = config.settings.http.url()
     if url is None:
         raise CommandFailed(ErrorCode.USAGE, "The gateway's URL is unknown.", "Set [http] public_url.", ExitCode.USAGE)
-    return CallTarget(url, _existing_token_file(token_file or config.home / "tokens" / "writer"), ca)
+    return CallTarget(url, _existing_token_file(token_file or _default_token_file(config.home)), ca)
+
+
+def _default_token_file(home: Path) -> Path:
+    """Prefer the default agent, because a retry must come from the same agent as the first call."""
+    file = home / "tokens" / "writer"
+    if file.exists():
+        return file
+
+    from server.configuration._up_limits import last_start_agent  # most calls do without its imports
+
+    return file.parent / (last_start_agent(home) or file.name)
 
 
 def _existing_token_file(file: Path) -> Path:
