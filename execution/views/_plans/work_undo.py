@@ -14,9 +14,10 @@ from typing import Any, Final
 
 from capabilities.scope import WITHDRAW_ACTION
 from execution.catalog import Catalog
-from execution.core._calls.attachments import full_subject
+from execution.core._calls.attachments import full_receipt, full_subject
 from execution.core._calls.changes import ChangeAction
 from execution.core._calls.shown_values import AS_SHOWN
+from execution.core._calls.signed_changes import signed_changes
 from execution.core._calls.undo import NOTHING_TO_UNDO
 from execution.core._plans.groups import preview_data, progress_of, shown_request
 from execution.core._plans.selection import (
@@ -32,7 +33,7 @@ from execution.core._plans.selection import (
     is_work_undo,
     selection_digest,
 )
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.identity import ARTICLE
 from execution.core.states import ApprovalState
 from execution.engine._group_preview import Preview
@@ -44,6 +45,7 @@ from execution.store._commands import registry
 from execution.store._commands.groups import load_document, load_documents
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
+from execution.text._plurals import plural
 from execution.text.timestamps import format_timestamp
 from execution.views._plans.groups import CallState, load_group
 from execution.views._plans.work_totals import Tally, Total
@@ -66,8 +68,12 @@ REASONS: Final = {
     StayReason.HARMLESS: "Nothing to put back",
     StayReason.NOT_REACHED: "Not undone, because the undo stopped",
 }
-BELONGS_TOGETHER: Final = "What stays may belong with what is undone, as an invoice belongs with its order."
+BELONGS_TOGETHER: Final = (
+    "A change stays whole, including the values that nobody has edited. "
+    "What stays may belong with what is undone, as an invoice belongs with its order."
+)
 WORTH_A_CHECK: Final = "Undone, but worth a check"
+_NAMED_MAX: Final = 5
 _GUESSED: Final = f"This undo puts back {AS_SHOWN}. Anything that its read left out or altered is not restored."
 _PROVISIONAL: Final = "Its result depends on the undos before it, so the run may stop or ask again there."
 
@@ -268,16 +274,33 @@ def describe_stays(
 
 
 def _staying_change(stay: Stay, saga: SagaState) -> StayingChange:
+    extent = _describe_extent(saga) if stay.reason is StayReason.EDITED else ""
     return StayingChange(
         command_id=stay.write.command_id,
         title=command_title(saga),
         system=system_of(saga.root.command_type, saga.root.site),
         written_at_ms=stay.write.written_at_ms,
         reason=stay.reason,
-        detail=stay.detail,
+        detail="\n".join(filter(None, (stay.detail, extent))),
         blocked_by=stay.blocked_by,
         values=stay.values,
     )
+
+
+def _describe_extent(saga: SagaState) -> str:
+    """Name a command's objects if it has several. Its edited values alone would pass for all that is left to repair."""
+    receipts = [full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt]
+    changes = signed_changes([receipt.data for receipt in receipts]).changes
+    count = sum(change.count for change in changes)
+    if count <= 1:
+        return ""
+    kinds = {change.kind for change in changes}
+    noun = plural(kinds.pop() if len(kinds) == 1 else "object", count)
+    named = changes[:_NAMED_MAX]
+    names = ", ".join(change.name for change in named)
+    if others := count - sum(change.count for change in named):
+        names += f" and {others:,} more"
+    return f"All {count:,} {noun} that this change wrote stay as they are: {names}."
 
 
 def _load_undos(

@@ -252,3 +252,17 @@ async def test_a_change_that_needed_two_approvers_is_undone_only_by_two(desk, li
         assert await approve("ben", work["command_id"]) != "PENDING"
         await bot.operator.result(work)
     assert bodies(lite) == ["a", "b", "c"]
+
+
+async def test_a_change_that_stays_names_the_rows_that_nobody_edited(bot, lite):
+    await bot.sql("UPDATE note SET body = 'wrong' WHERE id < 3", rows=2)
+    await bot.sql(set_note(3, "wrong"))
+    lite.sql(set_note(2, "mine"))
+    visitor = await logged_in(bot)
+    command_id, page = await proposed_undo(bot, visitor, await visitor.get(PAGE))
+    terminal = await bot.operator.reads("approve", {"command_id": command_id}, "--show")
+    report = await report_after_approval(bot, visitor, command_id, page)
+    (row,) = rows_of(await visitor.get(f"/commands/{command_id}/left.csv"))
+    assert bodies(lite) == ["wrong", "mine", "c"]
+    for shown in (text(page), terminal, text(report), row["detail"]):
+        assert "All 2 rows that this change wrote stay as they are: note 1" in shown

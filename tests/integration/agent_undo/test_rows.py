@@ -75,6 +75,15 @@ async def test_the_page_has_what_stays_then_totals_then_one_diff_for_each_row(bo
     assert (again["stage"], reasons(again), again["rest"]) == ("stopped", {edited: "edited"}, None)
 
 
+async def test_a_large_change_that_stays_counts_all_its_rows(bot, lite):
+    lite.sql("INSERT INTO item VALUES " + ", ".join(f"({item}, {item}, '')" for item in range(5, 1501)))
+    await bot.sql("UPDATE item SET price = price + 1 WHERE id > 0", rows=1500)
+    lite.sql(set_price(2, 777))
+    (stay,) = (await bot.operator.proposes())["stays"]
+    assert "All 1,500 rows that this change wrote stay as they are: item 1" in stay["detail"]
+    assert stay["detail"].endswith(" and 1,495 more.")
+
+
 async def test_a_plan_stays_whole_and_blocks_only_the_fields_that_it_wrote(bot, lite):
     earlier = await bot.sql(set_price(2, 21))
     await bot.sql("UPDATE item SET note = 'wrong' WHERE id = 2")
