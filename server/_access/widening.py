@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from capabilities._access_limits import AccessLimits
@@ -54,9 +54,11 @@ def decision_gains(before: StoredDecision, after: StoredDecision) -> list[str]:
     return gains + limit_gains(AccessLimits.of_decision(old), AccessLimits.of_decision(new))
 
 
-def person_gains(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[str]:
+def person_gains(
+    before: Mapping[str, Any], after: Mapping[str, Any], describe_role: Callable[[str], str] = "the {} role".format
+) -> list[str]:
     """Compare two versions of a person's section, or of their invitation."""
-    gains = [f"the {role} role" for role in after["roles"] if role not in before["roles"]]
+    gains = [describe_role(role) for role in after["roles"] if role not in before["roles"]]
     gains += _added_names("systems", _systems(before), _systems(after))
     if before.get("use_systems"):
         gains += _added_names("systems", before["use_systems"], after.get("use_systems") or _systems(after))

@@ -117,6 +117,10 @@ async def cancel_invitation(visit: OperatorRequest, name: str, _: Mapping[str, s
     return PreparedChange(title=f"Cancel the invitation for {name}", effect="Its link stops working.", apply=apply)
 
 
+def _describe_role(role: str) -> str:
+    return f"the right to {ROLE_LABELS[OperatorRole(role)]}"
+
+
 async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> PreparedChange:
     """Change the roles, systems and limits that differ from the person's current ones."""
     before = written_section(visit.at, name)
@@ -133,8 +137,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
     if not roles and not keys and systems is None:
         raise CommandFailed(ErrorCode.USAGE, "Nothing differs from their current access.")
     after = change_access(visit.at.config.home, name, roles, systems, keys, dry_run=True).model_dump(mode="json")
-    role_gains = {f"the {role} role": f"the right to {label}" for role, label in ROLE_LABELS.items()}
-    gains = [role_gains.get(each, each) for each in person_gains(before.model_dump(mode="json"), after)]
+    gains = person_gains(before.model_dump(mode="json"), after, _describe_role)
     if gains:
         _refuse_own_gain(visit, name)
     notes = await check_tables(visit.at, keys.get("tables") or (), through_worker_for=PERSON + visit.operator)
