@@ -1,6 +1,7 @@
 """Runs the README's commands as printed, on a terminal and in one home. It is here because it needs the cluster.
 
-Only the examples' hosts are replaced, and `npx`. The demos and the publishing commands are run in tests/e2e.
+The home also wraps each other kind of system. Only the examples' hosts are replaced, and `npx`. The demos and the
+publishing commands are run in tests/e2e, and an agent's undo in tests/integration/agent_undo.
 """
 
 import contextlib
@@ -25,16 +26,25 @@ CRM = {
     "servers": [{"url": "http://127.0.0.1:9"}],
     "paths": {"/contacts": {"get": {"operationId": "list_contacts", "responses": {"200": {"description": "OK"}}}}},
 }
+WRAP_MYSQL = "remit wrap store --database mysql://owner@db.example.org/store"
+OTHER_WRAPS = (
+    "remit wrap app --database app.db",
+    "remit wrap prod --kubernetes --namespace shop",
+    "remit wrap files -- npx -y @modelcontextprotocol/server-filesystem notes",
+    "remit wrap crm --openapi crm.json",
+)
 
 
 async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
     shown = (block.splitlines() for language, block in blocks("README.md") if language == "sh")
-    targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), demos, (wrap_mysql, *wraps) = shown
+    targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), undoing, demos = shown
     assert [line.split()[:2] for line in targets] == [["make", "demo"], ["make", "test"]]
     assert sorted(line.split()[2] for line in demos) == sorted(get_args(get_type_hints(demo)["name"]))
     connecting, starting, *_ = printed("daily-articles.md")
     assert publishing == [*connecting, *starting]
     assert plain_up == starting[-1]
+    guide = "\n".join(block for _, block in blocks("docs/guides/bad-night.md"))
+    assert all(line.replace("nightly", "night") in guide for line in undoing)
 
     cluster.admin.post("/api/v1/namespaces", json={"metadata": {"name": "shop"}})
     save_kubeconfig(cluster, {"token": cluster.limited_token("shop")}, "shop")
@@ -59,8 +69,8 @@ async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_
         url = f"{database.url}&user={database.owner}"
         terminal.run(wrap_postgresql.replace("postgresql://owner@db.example.org/shop", url), ["anna", OWNER_PASSWORD])
         url = store.url.replace("://", f"://{store.owner}@")
-        terminal.run(wrap_mysql.replace("mysql://owner@db.example.org/store", url), [OWNER_PASSWORD])
-        for line in (wrap_client, *wraps):
+        terminal.run(WRAP_MYSQL.replace("mysql://owner@db.example.org/store", url), [OWNER_PASSWORD])
+        for line in (wrap_client, *OTHER_WRAPS):
             terminal.run(line)
         running = terminal.start(up, LOGIN_LINK)
         async with claude_desktop(terminal) as client:
