@@ -24,7 +24,7 @@ class PairTable(DeclarationTable):
     """The `pair` of a wrapped tool names the read that shows its object. [Pairs](pairs.md) explains its use."""
 
     read: str
-    """The name of a tool of the same file, in the mode `read`."""
+    """The name of a tool of the same file, in the mode `read`, or one that serves previews only."""
     arguments: Values = Field(default_factory=dict)
     """That tool's arguments, as templates on `args`."""
     action: Literal["update", "delete", "parent", "count"]
