@@ -39,6 +39,7 @@ from server.console._approvals.own_proposals import confirm_agent, withdraw_prop
 from server.console._approvals.pending import load_attention
 from server.console._approvals.preview import preview_page, serve_picture
 from server.console._audit_export import history_csv
+from server.console._failures import with_error_page
 from server.console._inbox import inbox_page
 from server.console._people import pages as people_pages
 from server.console._people.drafts import PeopleDrafts
@@ -164,6 +165,7 @@ def console_app(at: Installation) -> ASGIApp:
     router = Router(
         routes, redirect_slashes=False, default=_endpoint_as_asgi_app(door.guard_page(pages.not_found_page))
     )
+    routed = with_error_page(router, at.ids)
     guard = RequestGuard(allowed_hosts_and_origins(at.config.settings.console))
 
     async def asgi_app(scope: Scope, receive: Receive, send: Send) -> None:
@@ -172,7 +174,7 @@ def console_app(at: Installation) -> ASGIApp:
             await guard(request)
             elsewhere = _redirect_to_own_host(at, request)
             try:
-                await (elsewhere or router)(scope, receive, _with_security_headers(send))
+                await (elsewhere or routed)(scope, receive, _with_security_headers(send))
             except StoreError as error:
                 if not at.store.outage.explains(error):
                     log.error("cannot use the journal: %s", error.code)

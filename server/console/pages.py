@@ -24,6 +24,7 @@ from execution.core.kinds import kind_of
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
+from execution.store._commands import registry
 from execution.store._objects.search import OPEN
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views.causes import causes_of
@@ -168,6 +169,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         stored=await stored_values(visit.at, saga),
         emergencies=await visit.at.store.read(lambda conn: list_emergencies(visit, conn, saga.root.command_id)),
         view=view,
+        reviews=await _open_reviews(visit, view),
         saga=saga,
         approvers=_offered_approvers(visit, saga),
         timeline=timeline,
@@ -180,6 +182,12 @@ async def command_page(visit: OperatorRequest) -> Response:
         stops=await restrictions_blocking(visit.at, saga),
         may=_allowed_actions(visit),
     )
+
+
+async def _open_reviews(visit: OperatorRequest, view: CommandView) -> list[Review]:
+    """Load the reviews that a status lists. Those of an article's steps and a plan's calls belong to other sagas."""
+    found = await visit.at.store.read(lambda conn: [registry.find_review(conn, r.review_id) for r in view.reviews])
+    return [review for review in found if review is not None]
 
 
 async def approval_page(visit: OperatorRequest) -> Response:

@@ -72,6 +72,7 @@ class Visitor:
         self.app = app
         self.address = address
         self.cookie = ""
+        self.expects_errors = False
         self.key: OperatorKey | None = None
 
     async def leaves(self) -> None:
@@ -130,6 +131,7 @@ class Visitor:
         sent = {**own, **({"Cookie": f"{COOKIE}={self.cookie}"} if self.cookie else {}), **changed}
         sent = {name: value for name, value in sent.items() if value}
         answer = await self._http.request(method, path, headers=sent, **body)
+        assert answer.status_code != 500 or self.expects_errors, f"{method} {path} failed: see the log"
         for kept in answer.headers.get_list("set-cookie"):
             self.cookie = kept.partition(";")[0].partition("=")[2].strip('"')
         return answer
