@@ -17,6 +17,8 @@ COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gene
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
+# TESTS=--resume then goes on after an interruption.
+RECORDED = $(BIN)/python -m pytest -n $(JOBS) --record=build/passed
 # What can differ between releases: SQL, logins and backups. CI runs races, faults and random histories only on Debian's.
 POSTGRESQL_TESTS := \
   $(addprefix tests/adapters/database/test_,connection.py reads.py setup.py setup_roles.py write_postgresql.py write_statements.py) \
@@ -61,7 +63,7 @@ test: $(VENV)/.dev ## run the fast test suite
 	$(BIN)/python -m pytest -n $(JOBS) -m "not slow" $(TESTS)
 
 test-slow: $(VENV)/.dev ## run the remaining tests (those that need `make services` are skipped without it)
-	$(BIN)/python -m pytest -n $(JOBS) -m slow $(TESTS)
+	$(RECORDED) -m slow $(TESTS)
 
 test-all: $(VENV)/.dev ## run both suites
 	$(BIN)/python -m pytest -n $(JOBS) $(TESTS)
@@ -80,7 +82,7 @@ test-distance: $(VENV)/.dev ## run the end-to-end tests of databases and Kuberne
 	TEST_DISTANCE_MS=100 $(BIN)/python -m pytest -n $(JOBS) -o faulthandler_timeout=14400 -m services $(TESTS) $(DISTANCE_TESTS)
 
 test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the database connector's SQL on the current PostgreSQL (needs `make services`)
-	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services -k "not mysql and not mariadb" $(TESTS) $(POSTGRESQL_TESTS)
+	TEST_POSTGRESQL=current $(RECORDED) -m services -k "not mysql and not mariadb" $(TESTS) $(POSTGRESQL_TESTS)
 
 test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a running Remit (needs `make services`)
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py

@@ -236,7 +236,10 @@ ALL_OF_THE_CASES = (
     "tests/repo/",
     "tests/security/",
 )
-"""Releases, kills, attacks, and cases that share a costly setup. Elsewhere `--sample` runs a third of the cases."""
+"""Releases, kills, attacks, and cases that share a costly setup. CI always runs them.
+
+Elsewhere `--sample` runs a third of the cases.
+"""
 SIXTH_OF_THE_CASES = (
     "tests/adapters/kubernetes/",
     "tests/e2e/test_real_content.py",
@@ -265,6 +268,11 @@ def is_slow(item):
 def is_regression_seed(item):
     """Whether the case replays one chosen schedule of the simulation. `--sample` runs all of those."""
     return item.nodeid.startswith("tests/simulation/test_") and "seed" in item.fixturenames
+
+
+def always_runs(item):
+    """Whether CI runs the test however late it is."""
+    return item.nodeid.startswith(ALL_OF_THE_CASES) or is_regression_seed(item)
 
 
 def has_only_slow_tests(file):
