@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
@@ -41,10 +41,15 @@ async def check_route(visit: OperatorRequest, audience: Audience = Audience.SEES
     """Raise CommandFailed unless the person may use this route, and see the command or review that it names."""
     if visit.viewer.sees_all:
         return
-    is_approver = OperatorVerb.APPROVE in visit.verbs
-    is_open = audience is Audience.EVERYONE or (audience is Audience.APPROVERS and is_approver)
-    if not is_open or not await visit.at.store.read(lambda conn: _sees_subject(visit, conn)):
+    sees = partial(sees_subject, visit.viewer, named=visit.request.path_params)
+    if not is_in_audience(visit, audience) or not await visit.at.store.read(sees):
         raise CommandFailed("not_found", "This page does not exist, or is outside your roles and systems.")
+
+
+def is_in_audience(visit: OperatorRequest, audience: Audience) -> bool:
+    """Whether a person who does not see all commands may use a route."""
+    is_approver = OperatorVerb.APPROVE in visit.verbs
+    return audience is Audience.EVERYONE or (audience is Audience.APPROVERS and is_approver)
 
 
 async def visible_commands(visit: OperatorRequest, command_ids: Sequence[str]) -> list[str]:
@@ -93,12 +98,12 @@ def _naming_only(visible: set[str], shown: RequestScreen) -> RequestScreen:
     return replace(shown, notes=tuple(dict.fromkeys(notes)), recent=tuple(recent))
 
 
-def _sees_subject(visit: OperatorRequest, conn: Connection) -> bool:
-    named = visit.request.path_params
+def sees_subject(viewer: Viewer, conn: Connection, named: Mapping[str, str]) -> bool:
+    """Whether the person may see the command or review that a path's parameters name."""
     if "review_id" in named:
         review = pending.find_review(conn, named["review_id"]) if named["review_id"].isprintable() else None
-        return review is not None and _sees_command(visit.viewer, conn, review.root_id)
-    return "command_id" not in named or _sees_command(visit.viewer, conn, named["command_id"])
+        return review is not None and _sees_command(viewer, conn, review.root_id)
+    return "command_id" not in named or _sees_command(viewer, conn, named["command_id"])
 
 
 def _sees_command(viewer: Viewer, conn: Connection, command_id: str) -> bool:

@@ -41,6 +41,7 @@ from server.console._approvals.preview import preview_page, serve_picture
 from server.console._audit_export import history_csv
 from server.console._failures import with_error_page
 from server.console._inbox import inbox_page
+from server.console._links import PageRoute, without_dead_links
 from server.console._people import pages as people_pages
 from server.console._people.drafts import PeopleDrafts
 from server.console._rules import RuleForms
@@ -257,10 +258,13 @@ class SessionGuard:
         self._challenges = LoginChallenges(at.clock, new_secret)
         self._pads = LoginLinkPads(at.clock)
         self._rates = RateLimiter(at.clock)
+        self._pages: list[PageRoute] = []
 
     def page(self, path: str, show: pages.Page, audience: Audience = Audience.SEES_ALL) -> Route:
         """Return the route of a guarded page."""
-        return Route(path, self.guard_page(show, audience), methods=["GET"])
+        route = Route(path, self.guard_page(show, audience), methods=["GET"])
+        self._pages.append(PageRoute(route.path_regex, audience))
+        return route
 
     def form(self, path: str, deed: Deed | _Step, audience: Audience = Audience.SEES_ALL) -> Route:
         """Return the route of a guarded form."""
@@ -277,7 +281,7 @@ class SessionGuard:
                 visit = replace(visit, waiting=(await load_attention(visit)).count)
             try:
                 await check_route(visit, audience)
-                return await show(visit)
+                return await without_dead_links(visit, await show(visit), self._pages)
             except CommandFailed as error:
                 return render_page("missing.html", visit, 404, said=error.message)
 

@@ -91,9 +91,13 @@ class OperatorRequest:
         return self.at.clock.now_ms()
 
 
+class RenderedPage(HTMLResponse):
+    """The output of a template, as opposed to the HTML of an article."""
+
+
 def render_page(template: str, visit: OperatorRequest | None, status: int = 200, /, **values: Any) -> Response:
     """Render a page. `visit` is None before login."""
-    return HTMLResponse(_TEMPLATES.get_template(template).render(visit=visit, **values), status)
+    return RenderedPage(_TEMPLATES.get_template(template).render(visit=visit, **values), status)
 
 
 async def serve_static(request: Request) -> Response:
