@@ -30,6 +30,7 @@ RELEASES = {
     "5bc3106b": (*PACKAGES, "remit", "_remit"),
     "0da69a13": (*PACKAGES, "remit", "_remit"),
     "339c33d7": (*PACKAGES, "remit", "_remit"),
+    "22eabc42": (*PACKAGES, "remit", "_remit"),
 }
 
 

@@ -17,7 +17,7 @@ def test_released_sagas_keep_their_steps_and_step_settings(release):
 
 @pytest.mark.parametrize(
     "release",
-    ["edee107", "13fc39c", "fa0f3e57", "3df89e54", "01bb27b3", "5bc3106b", "0da69a13", "339c33d7"],
+    ["edee107", "13fc39c", "fa0f3e57", "3df89e54", "01bb27b3", "5bc3106b", "0da69a13", "339c33d7", "22eabc42"],
     indirect=True,
 )
 def test_files_written_for_a_release_compile_to_the_same_sagas_and_versions(release, tmp_path):

@@ -4,33 +4,20 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.compat.site_home import home_for
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.real import fresh_name, rows_of
 from tests.e2e.world import Home, answer
 from tests.editorial.steps import new_article
 from tests.server.wrapping.console import operating
-from tests.support.releases import RELEASED, ReleasedHome
+from tests.support.releases import RELEASED
 from tests.support.sampling import sampled
 from tests.support.wordpress.plugins import head_of, set_search_fields, with_plugins
 
 pytestmark = pytest.mark.services
-SITE = '[site.blog]\nurl = "{url}"\nuser = "{user}"\npassword_file = "secrets/site.password"\n'
 CANONICAL = "https://example.org/jam/?a=1&b=2"
 SEARCH = {"seo": {"title": "Plums & 糖", "keyphrase": "jam", "canonical": CANONICAL}, "meta_description": "Boil them."}
 PROPOSED = (["Plums & 糖"], ["Boil them."], [CANONICAL])
-
-
-def home_for(release, folder, wordpress):
-    old = ReleasedHome(folder / "home", release)
-    assert old.remit("init", "--operator", "olivia").code == 0
-    editor = wordpress.users["editor"]
-    settings = old.path / "remit.toml"
-    general = settings.read_text().partition("[site.blog]")[0]
-    settings.write_text(general + SITE.format(url=wordpress.url, user=editor.login))
-    (old.path / "secrets/site.password").touch(mode=0o600)
-    (old.path / "secrets/site.password").write_text(editor.application_password)
-    old.issue("--site", "blog", "--uses", "20", "--open", "20")
-    return old
 
 
 def write_post(wordpress):
@@ -57,7 +44,7 @@ async def finish(home, agent, command_id):
     return status
 
 
-@pytest.mark.parametrize("release", sampled(["0da69a13"], full=["0da69a13", "339c33d7"]), indirect=True)
+@pytest.mark.parametrize("release", sampled(["0da69a13"], full=["0da69a13", "339c33d7", "22eabc42"]), indirect=True)
 async def test_released_search_fields_are_published_and_restored(release, tmp_path, wordpress):
     with with_plugins(wordpress, "yoast"):
         old = home_for(release, tmp_path, wordpress)

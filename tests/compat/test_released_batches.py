@@ -52,6 +52,7 @@ SAMPLE = {
     ("5bc3106b", "deletion", "update"): "pg",
     ("0da69a13", "deletion", "update"): "mysql",
     ("339c33d7", "deletion", "update"): "lite",
+    ("22eabc42", "update", "deletion"): "pg",
 }
 """The database on which CI runs each history: a release, its paused change and its waiting one."""
 CASES = [

@@ -29,7 +29,7 @@ async def propose(agent, ticket):
     return await agent.settled(proposed["command_id"])
 
 
-@pytest.mark.parametrize("release", sampled(["0da69a13"], full=["0da69a13", "339c33d7"]), indirect=True)
+@pytest.mark.parametrize("release", sampled(["0da69a13"], full=["0da69a13", "339c33d7", "22eabc42"]), indirect=True)
 async def test_a_released_bot_signs_in_and_gets_its_undelivered_event(release, lite, tmp_path):
     lite.sql("CREATE TABLE fee (id integer PRIMARY KEY)")
     old = wrapped_home(release, tmp_path, "shop", "--database", lite.path)

@@ -135,7 +135,7 @@ def approve(old, command_id, content_hash):
     assert old.remit("approve", command_id, "--hash", content_hash, "--operator-key", str(key)).code == 0
 
 
-@pytest.mark.parametrize("release", ["0da69a13", "339c33d7"], indirect=True)
+@pytest.mark.parametrize("release", ["0da69a13", "339c33d7", "22eabc42"], indirect=True)
 async def test_released_paired_calls_finish_stay_guarded_and_are_undone(release, tmp_path, api):
     tracker = Tracker(tmp_path / "tracker")
     tracker.folder.mkdir()

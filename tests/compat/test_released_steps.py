@@ -175,6 +175,38 @@ async def test_one_command_updates_wechat_and_waiting_steps_still_finish(release
     assert (len(account.published), account.drafts) == (4, {})
 
 
+@pytest.mark.parametrize("release", ["22eabc42"], indirect=True)
+async def test_released_wechat_copies_arrive_once_with_their_pictures(release, tmp_path):
+    with LimitedSocial() as social, LimitedWeChat() as account:
+        account.polls = 0
+        old = home_with_steps(release, tmp_path, social, account)
+        cup = old.stored("cup.png", png(2))
+        pot = old.stored("pot.png", png(3))
+        content = f'他说"温杯"。\n\n![A cup]({cup})\n\n见[茶谱](https://example.org/tea)。\n\n![A pot]({pot})'
+        common = {"content": content, "featured_image": old.stored("cover.png", png(1))}
+        proposals = {name: {"article_id": name, "title": title, **common} for name, title in TITLES.items()}
+        ids = await write_history(old, proposals, account)
+        assert (social.posted, len(account.drafts), account.published) == ([], 1, [])
+
+        social.is_limited = False
+        account.is_limited = False
+        new = Home(old.path)
+        assert new.remit("upgrade", "--check").code == 0
+        assert new.remit("migrate").code == 0
+        with reachable(new) as server:
+            async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
+                assert new.approve(ids["waiting"]).code == 0
+                for name, proposal in proposals.items():
+                    done = await status_once(agent, ids[name], is_done_or_has_asking_step)
+                    assert states(done) == dict.fromkeys(("social", "wechat_draft", "wechat"), "SUCCESS"), done
+                    assert (await agent.propose(**proposal))["command_id"] == ids[name]
+
+    pictures = {copy["title"]: account.pictures_in(copy) for copy in account.published}
+    assert pictures == {title: [png(2), png(3)] for title in TITLES.values()}
+    assert (len(account.published), len(social.posted), account.drafts) == (3, 3, {})
+    assert new.remit("verify").code == 0
+
+
 def is_done_or_has_asking_step(status):
     return status["done"] or "AWAITING_APPROVAL" in states(status).values()
 

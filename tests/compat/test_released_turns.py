@@ -42,7 +42,7 @@ async def write_history(old):
     return ids
 
 
-@pytest.mark.parametrize("release", ["339c33d7"], indirect=True)
+@pytest.mark.parametrize("release", ["339c33d7", "22eabc42"], indirect=True)
 async def test_released_changes_that_wait_for_their_turn_run_in_order(release, lite, tmp_path):
     lite.sql(CUSTOMER)
     old = wrapped_home(release, tmp_path, "shop", "--database", lite.path)
