@@ -35,6 +35,10 @@ class OffPage(str):
     """Words that a page leaves out, such as the terminal command that shows what the page already shows."""
 
 
+class ForAgent(OffPage):
+    """An instruction to the proposing agent. Neither a page nor a terminal shows it to a person."""
+
+
 class Quotation(str):
     """A user's own words, such as a title. An ID or an option in them is not one that Remit has named."""
 
@@ -63,6 +67,22 @@ def phrase(template: str, /, **values: object) -> str:
         value = values[name] if name else ""
         texts += [literal, value if isinstance(value, str) else str(value)]
     return join_phrases(texts, "")
+
+
+def with_agent_advice(fact: str, advice: str) -> str:
+    """Follow what everybody is told with a sentence that only the agent can act on."""
+    return join_phrases((fact, ForAgent(advice)))
+
+
+def for_people(text: str) -> str:
+    """Return the text without its instructions to the agent, and without the space before each."""
+    kept: list[str] = []
+    for part in parts_of(text):
+        if not isinstance(part, ForAgent):
+            kept.append(part)
+        elif kept and kept[-1] == " ":
+            kept.pop()
+    return join_phrases(kept, "")
 
 
 def step_names(names: Iterable[str], separator: str = ", ") -> str:

@@ -9,9 +9,10 @@ from execution.catalog import StatusWording
 from execution.core._calls.batches import has_stopped_early, is_amid_batches
 from execution.core._calls.tools import has_tool_error
 from execution.core._person import person_of
+from execution.core._principals import PERSON
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
-from execution.core.states import IN_DOUBT, Blocker, EffectClass, Phase, RejectionReason, State
+from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Phase, RejectionReason, State
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
 from execution.text._phrases import OffPage, join_phrases, phrase, step_names, timestamp, with_review_hint
@@ -44,6 +45,17 @@ _ENDINGS: Final = {
     "withdrawn": "An administrator requested its withdrawal.",
     "revoked": "Its authorization was revoked.",
     "abandoned": "An administrator abandoned it.",
+}
+
+_ENDING_CLAUSES: Final = {
+    "completed": "it is done",
+    "failed": "it has failed",
+    "approval_expired": "nobody approved it in time",
+    "cancelled": "it was cancelled",
+    "superseded": "a later version has replaced it",
+    "withdrawn": "a withdrawal has replaced it",
+    "revoked": "its authorization was revoked",
+    "abandoned": "an administrator abandoned it",
 }
 
 _REJECTIONS: Final = {
@@ -313,6 +325,20 @@ def describe_progress(saga: SagaState) -> str:
         return f"{pivot.command_type} has already started"
     if pivot is not None and saga.root.phase is Phase.POST_PIVOT:
         return f"{pivot.command_type} has started and its outcome is not known yet"
-    if saga.root.ending == "cancelled":
-        return "it was cancelled"
-    return f"the command is {saga.root.state}"
+    return _describe_ending(saga)
+
+
+def _describe_ending(saga: SagaState) -> str:
+    root = saga.root
+    if root.ending == "rejected":
+        decided_by = saga.approvals[-1].decided_by if saga.approvals else None
+        name = decided_by.split()[-1].removeprefix(PERSON) if decided_by else "an approver"
+        is_sent_back = root.error_code == RejectionReason.CHANGES_REQUESTED.code
+        return f"{name} requested changes" if is_sent_back else f"{name} rejected it"
+    if root.ending is not None:
+        return _ENDING_CLAUSES.get(root.ending, "it has ended")
+    if saga.approvals and saga.approvals[-1].state in (ApprovalState.APPROVED, ApprovalState.CONSUMED):
+        return "it is already approved"
+    if root.human_review_required:
+        return "it is waiting for a review"
+    return "it is waiting for an approval" if Blocker.AWAITING_APPROVAL in root.blocked_by else "it is being prepared"

@@ -112,6 +112,12 @@ def operators_with_role(settings: Settings, role: OperatorRole) -> tuple[str, ..
     return tuple(name for name in sorted(settings.operator) if role in settings.operator[name].roles)
 
 
+def available_operators(settings: Settings, verb: OperatorVerb) -> tuple[str, ...]:
+    """Return whom to ask for an action: those with its role whose access has not ended."""
+    current = without_ended_access(settings)
+    return tuple(name for name in operators_with_role(current, ROLES[verb]) if not current.operator[name].is_locked_out)
+
+
 def approvers_of(settings: Settings) -> Approvers:
     """Return the operators who may approve. Unreadable keys are skipped; `remit doctor` reports them."""
     return _trusted_operators(settings, operators_with_role(settings, OperatorRole.APPROVE), to_approve=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from execution.admission.history import load_object_state
 from execution.admission.repeat import operator_proposer
 from execution.api._undo.requests import UndoRequest, undo_request
 from execution.core._calls.batches import has_left_some_for_later
@@ -14,6 +15,7 @@ from execution.core._calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY
 from execution.core._plans.groups import is_group, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_params
+from execution.core.identity import ARTICLE
 from execution.core.states import State
 from execution.policy._permissions import ROLE_MISSING, Action
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
@@ -25,6 +27,7 @@ from server._access.signing import recording_act
 from server._history.lookup import saga_of
 from server._permissions.operators import known_operators
 from server._permissions.policy import require
+from server._repair.obstacles import obstacle_to_change
 from server._repair.proposals import explain_intake_refusals, propose, require_other_approver
 from server.agent_api._articles.unpublish import takes_post_down
 from server.configuration.roles import OperatorVerb
@@ -52,7 +55,17 @@ def undo_obstacle(at: Installation, conn: Connection, root: Command, operator: s
         return error.detail if root.state is State.SUCCESS and error.code != ALREADY_UNDONE else ""
     if _is_wholly_undone(conn, root):
         return ""
+    for original, _ in found.calls:
+        if obstacle := obstacle_to_change(at, conn, original):
+            return obstacle.text
+        if _is_withdrawn(conn, original):
+            return "The article has been withdrawn."
     return _NEEDS_REPAIR_ROLE if _lacks_right_to_unpublish(at, operator, found) else None
+
+
+def _is_withdrawn(conn: Connection, root: Command) -> bool:
+    state = load_object_state(conn, root.tenant, root.workflow_id) if root.object_kind == ARTICLE else None
+    return state is not None and not state.live and not state.saved_as
 
 
 def _lacks_right_to_unpublish(at: Installation, operator: str, undo: UndoRequest) -> bool:

@@ -13,7 +13,6 @@ from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState
 from execution.policy._permissions import Action
-from execution.store._access import authority
 from execution.store._commands import registry
 from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
@@ -23,6 +22,7 @@ from server._approvals.undo_outlook import outlook_of
 from server._history.lookup import saga_of
 from server._permissions.policy import may, require
 from server._repair.agent_work import start_work_undo
+from server._repair.obstacles import is_frozen
 from server._repair.proposals import check_other_approver
 from server._repair.undo import commands_to_sign, start_undo, undo_obstacle
 from server.configuration.roles import OperatorVerb
@@ -47,8 +47,7 @@ def read_undo_offer(visit: OperatorRequest, conn: Connection, root: Command) -> 
         return ""
     if (obstacle := undo_obstacle(visit.at, conn, root, visit.operator)) is not None:
         return obstacle
-    freezes = (authority.FROZEN_ALL, f"freeze:tenant:{root.tenant}", f"freeze:site:{root.site}")
-    if authority.restricted_scopes(conn, freezes):
+    if is_frozen(conn, root):
         return "It can be undone once the freeze is lifted. To keep its agent from writing again, revoke that first."
     try:
         check_other_approver(visit.at, conn, registry.load_saga(conn, root.command_id), PERSON + visit.operator)

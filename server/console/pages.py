@@ -13,14 +13,12 @@ from typing import Any, Final
 
 from starlette.responses import RedirectResponse, Response
 
-from execution.admission.history import load_object_state
 from execution.core._calls.undo import undoes
 from execution.core._person import responsible_person
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
 from execution.core._reviews.orphan import BY_HAND, OPTIONS
-from execution.core.command import Command, Review, SagaState
-from execution.core.kinds import kind_of
+from execution.core.command import Review, SagaState
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
@@ -75,6 +73,7 @@ from server.console._rules import rules_page
 from server.console._systems import systems_page as systems_page
 from server.console._undo import undo_offer, undo_outlook, undone_call
 from server.console._visibility import Audience, without_hidden_commands
+from server.console._withdrawal import withdrawal_offer
 from server.console.rendering import OperatorRequest, render_page
 from server.console.timeline import passed_checks, timeline_of
 from server.exits import CommandFailed
@@ -178,7 +177,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         missing_archive=journal.absent,
         actions=await command_actions(visit, saga),
         runnable_steps=await offered_steps(visit.at, saga.root),
-        withdrawable=await _is_withdrawable(visit, saga.root),
+        withdrawal=await withdrawal_offer(visit, saga.root),
         stops=await restrictions_blocking(visit.at, saga),
         may=_allowed_actions(visit),
     )
@@ -450,14 +449,6 @@ async def actions_page(visit: OperatorRequest) -> Response:
 async def not_found_page(visit: OperatorRequest) -> Response:
     """Show the 404 page."""
     return render_page("missing.html", visit, 404, said="Page not found.")
-
-
-async def _is_withdrawable(visit: OperatorRequest, root: Command) -> bool:
-    """Whether the command published the article's current version, even if that could not be verified."""
-    if not kind_of(root.object_kind).can_be_withdrawn:
-        return False
-    standing = await visit.at.store.read(lambda conn: load_object_state(conn, root.tenant, root.workflow_id))
-    return standing is not None and standing.live and standing.root_id == root.command_id
 
 
 def _allowed_actions(visit: OperatorRequest) -> frozenset[OperatorVerb]:

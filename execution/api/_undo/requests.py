@@ -13,6 +13,7 @@ from execution.catalog import Catalog
 from execution.core._calls.attachments import is_erased
 from execution.core._calls.undo import (
     ALREADY_UNDONE,
+    NO_LONGER_CONFIGURED,
     NOT_UNDOABLE,
     NOT_YET,
     NOTHING_TO_UNDO,
@@ -43,6 +44,7 @@ from execution.store._maintenance.archives import archive_file_of
 from execution.store._objects import history as object_history
 from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
+from execution.text._phrases import with_agent_advice
 from execution.views.titles import command_title
 
 
@@ -95,9 +97,12 @@ def undo_of_command(conn: Connection, catalog: Catalog, saga: SagaState, now_ms:
         _require_saved_values(conn, saga, now_ms)
         return bound_to_original(conn, support.proposal(conn, saga), saga)
     if root.object_kind == ARTICLE:
-        raise _refusal(NOT_UNDOABLE, 'It is a takedown. To bring the post back, propose an edit with status "publish".')
+        advice = 'To bring the post back, propose an edit with status "publish".'
+        raise _refusal(NOT_UNDOABLE, with_agent_advice("It is a takedown.", advice))
     if undoes(root):
         raise _refusal(NOT_UNDOABLE, "It is an undo. To make the change again, repeat the original command.")
+    if definition is None:
+        raise _refusal(NOT_UNDOABLE, f"{NO_LONGER_CONFIGURED} An undo needs {root.object_kind} to be set up again.")
     raise _refusal(NOT_UNDOABLE, "Its tool declares no way to undo a call.")
 
 

@@ -16,7 +16,7 @@ from execution.api._undo.jobs import Job, jobs_in
 from execution.api._undo.requests import UndoRequest, require_no_running_undo, undo_of_command
 from execution.catalog import Catalog
 from execution.core._calls.batches import runs_in_batches
-from execution.core._calls.undo import HIDES_POST, NOT_YET, NOTHING_TO_UNDO, SAVED_MS, UNDER_WAY
+from execution.core._calls.undo import HIDES_POST, NO_LONGER_CONFIGURED, NOT_YET, NOTHING_TO_UNDO, SAVED_MS, UNDER_WAY
 from execution.core._plans.groups import BYTES_MAX, CALLS_MAX, progress_of
 from execution.core._plans.selection import AgentWrite, Selected, Selection, Stay, StayReason, is_work_undo
 from execution.core.command import Command, SagaState
@@ -163,7 +163,7 @@ class _Judge:
         root = saga.root
         definition = self.catalog.find_or_newest(root.command_type, root.definition_version)
         if definition is None:
-            return Stay(write, StayReason.NO_UNDO, "Its system or tool is no longer configured.")
+            return Stay(write, StayReason.NO_UNDO, NO_LONGER_CONFIGURED)
         if self.catalog.intents[definition.intent].is_harmless:
             return Stay(write, StayReason.HARMLESS)
         if link := step_link_of(root):

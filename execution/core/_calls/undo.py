@@ -19,6 +19,7 @@ STILL_PENDING: Final = (
     "The server accepted the call, but its read still shows the earlier values. "
     "Propose the undo again once the server has made the change."
 )
+NO_LONGER_CONFIGURED: Final = "Its system or tool is no longer configured."
 NOT_YET: Final = ErrorCode.NOT_UNDOABLE_YET
 ALREADY_UNDONE: Final = ErrorCode.ALREADY_UNDONE
 UNDER_WAY: Final = ErrorCode.UNDO_UNDER_WAY

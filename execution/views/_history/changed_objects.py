@@ -27,7 +27,7 @@ _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
 _BINARY: Final = re.compile(r"""(?<![^\s("'])(?:0x|\\+x|x')([0-9a-f]+)(?![^\s),"'])""", re.IGNORECASE)
 """A binary value, as each database writes it."""
 _UUID_DIGITS: Final = re.compile(r"\b[0-9a-f]{32}\b")
-_COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown)?$")
+_COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown| not shown)?$")
 """Follows the table's name in an entry that only counts rows."""
 _SECTION: Final = re.compile(rf"^@@ (?:{'|'.join(ChangeAction)}) .* @@$", re.MULTILINE)
 _UNLISTED: Final = "(unlisted) "

@@ -9,9 +9,11 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog, UndoOutlook
+from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import PreviewData
+from execution.core._calls.check_fields import APPROVED_FIELD, PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState, parse_receipt
@@ -32,7 +34,12 @@ _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old 
 def is_connector_call(saga: SagaState, catalog: Catalog) -> bool:
     """Whether the command is a write of a connector, or the undo of one."""
     server = catalog.servers.get(saga.root.object_kind)
-    return server is not None and bool(server.targets)
+    if server is not None:
+        return bool(server.targets)
+    # Its system was removed. Only a connector's preview has a state for its write.
+    checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
+    is_tool = bool(wrapped_tool_name(saga.root.command_type))
+    return is_tool and any(APPROVED_FIELD in full_receipt(saga, parse_receipt(each)).data for each in checks)
 
 
 def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:

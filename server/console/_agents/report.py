@@ -23,8 +23,9 @@ from server._access.freezes import restrictions_blocking
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
 from server._history.lookup import saga_of
-from server._repair.agent_work import load_work_undo
+from server._repair.agent_work import find_work, load_work_undo
 from server._rules.undone_work import with_active_rules
+from server.configuration.roles import OperatorVerb
 from server.console._agents.selection import agent_path, selection_fields
 from server.console._agents.spreadsheet import stays_as_csv
 from server.console._approvals.risks import Risk, risks_of
@@ -79,9 +80,21 @@ async def report_page(visit: OperatorRequest, work: WorkUndo, view: CommandView,
         view=view,
         caveats=work.caveats,
         rest=selection_fields(work.rest) if work.rest else None,
+        rest_obstacle=await _obstacle_to_rest(visit, work),
         stops=await restrictions_blocking(visit.at, saga),
         actions=await command_actions(visit, saga),
     )
+
+
+async def _obstacle_to_rest(visit: OperatorRequest, work: WorkUndo) -> CommandFailed | None:
+    """Return the refusal that the button for the rest would get, for example after its system was removed."""
+    if work.rest is None or work.stage not in (Stage.DONE, Stage.STOPPED) or OperatorVerb.UNDO not in visit.verbs:
+        return None
+    try:
+        await find_work(visit.at, work.rest, operator=PERSON + visit.operator)
+    except CommandFailed as refusal:
+        return refusal
+    return None
 
 
 async def report_csv(visit: OperatorRequest) -> Response:
