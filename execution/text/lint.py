@@ -35,10 +35,11 @@ _UNRENDERED: Final = re.compile(
     r"|!?\[\[[^\[\]\n]++\]\]|\[(?:TOC|toc)\]"  # wiki links, tables of contents
     r"|(?<![a-zA-Z0-9_\]])!?\[[^\[\]\n]*+\](?:\([^()\n]++\)|\[(?!\d+\])[^\[\]\n]*+\])"  # malformed or undefined links
     r"|(?<![\w\]])\[[^\d\[\]\n][^\[\]\n]*+\]\[\d++\]"
-    r"|\{ ?(?:[:.#]|\w++=)[^{}\n]++\}|^(?::::|!!! \w|=== \"|/// \w).{0,40}"  # attribute lists, directives
+    r"|\{ ?(?:[:.#]|\w++=)[^{}\n]++\}|^(?::::|!!! \w|=== [\"\u201c]|/// \w).{0,40}"  # attribute lists, directives
     r"|(?<![\w:]):[a-z][a-z0-9_+-]++:(?![\w:])|</[a-z][\w-]*+>|<[a-z][\w-]*+ (?:/>|[\w:-]++=)"  # emoji, unknown tags
     r"|\\\([^()\n]++\)"  # TeX with doubled backslashes
-    r"|\*\*[^*\n]++\*\*|^#{2,6}+.{1,40}|```\w*+|\| ?:?-{3,}+:? ?\||\\n\\n",  # malformed Markdown
+    r"|(?<![\d*]\*)(?!(?<=\d)\*\*\d)\*\*[^*\n]++\*\*"  # bold text, but not masked digits or powers
+    r"|^#{2,6}+.{1,40}|```\w*+|\| ?:?-{3,}+:? ?\||\\n\\n",  # malformed Markdown
     re.MULTILINE,
 )
 _CORE_SHORTCODE: Final = r"(?:audio|caption|embed|gallery|playlist|video|wp_caption)(?![\w-])"

@@ -20,8 +20,11 @@ from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
 
+from execution.text._as_written.cjk_lines import cjk_breaks_to_keep
+from execution.text._as_written.definitions import DEFINITION
+from execution.text._as_written.line_breaks import line_breaks_to_keep
+from execution.text._as_written.notes import find_doubts, notes_on
 from execution.text._citation_marks import CITATION_MARK, without_citation_marks
-from execution.text._line_breaks import line_breaks_to_keep
 from execution.text.blocks import EMBED, MATH, MORE, SHORTCODE
 from execution.text.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, HtmlTag, tokenize_html
 from execution.text.markdown_cost import COST_MAX, LINK_CHARS_MAX, RAW_TAGS_MAX, parsed_cost
@@ -89,6 +92,7 @@ def raw_html(tokens: Sequence[Token]) -> str:
 def _build_markdown_parser() -> MarkdownIt:
     parser = new_parser()
     parser.core.ruler.after("block", "prepare", _prepare_blocks)
+    parser.core.ruler.before("text_join", "doubts", find_doubts)
     for name in _RENDERERS:
         parser.add_render_rule(name, lambda _, tokens, at, *__: _RENDERERS[tokens[at].type](tokens[at]))
     return parser
@@ -123,7 +127,7 @@ def _prepare_blocks(state: StateCore) -> None:
         elif token.type == "tr_open" and token.map and tokens[at + 1].type == "td_open":
             end = next(index for index in range(at, len(tokens)) if tokens[index].type == "tr_close")
             _keep_extra_cells(lines[token.map[0]], tokens[at + 2 : end : 3])
-    if parsed_cost(state.src, (token.content for token in tokens if token.type == "inline")) > COST_MAX:
+    if parsed_cost(state.src, (token.content for token in tokens if token.type in ("inline", DEFINITION))) > COST_MAX:
         raise ContentRefused("too_complex")
 
 
@@ -152,11 +156,18 @@ def _remove_citation_marks(children: list[Token]) -> list[str]:
 
 def _keep_line_breaks(inline: Token) -> None:
     ends = [child for child in inline.children or () if child.type in ("softbreak", "hardbreak")]
-    lines = without_citation_marks(inline.content).split("\n") if ends else []
-    if len(lines) == len(ends) + 1:  # otherwise a line ends inside code or a tag, so the paragraph is wrapped
-        for end, line, kept in zip(ends, lines, line_breaks_to_keep(lines), strict=False):
-            if kept and "<br" not in line[-8:].lower():
-                end.type = "hardbreak"
+    if not ends:
+        return
+    lines = without_citation_marks(inline.content).split("\n")
+    if len(lines) == len(ends) + 1:
+        kept = line_breaks_to_keep(lines)
+    else:  # a line also ends inside code, a formula or a tag, which in English means that the paragraph is wrapped
+        texts = ("\n" if child.tag == "br" else child.content.replace("\n", " ") for child in inline.children or ())
+        lines = "".join(texts).split("\n")
+        kept = cjk_breaks_to_keep(lines)
+    for end, (line, following), is_kept in zip(ends, pairwise(lines), kept, strict=True):
+        if is_kept and "<br" not in (line[-8:] + following.lstrip()[:3]).lower():
+            end.type = "hardbreak"
 
 
 def _keep_extra_cells(line: str, cells: list[Token]) -> None:
@@ -310,6 +321,7 @@ def _source_warnings(tokens: list[Token], env: Mapping[str, Any]) -> Iterator[Co
         "code_fence",
         "The code fence {} is not closed or wraps the whole article, so what follows it appears as code.",
     )
+    yield from notes_on(env["doubts"])
 
 
 def _is_runaway_fence(token: Token, *, alone: bool) -> bool:

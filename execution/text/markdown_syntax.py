@@ -7,8 +7,6 @@ it. Every search for a closing delimiter stops at the next opening one, so unclo
 from __future__ import annotations
 
 import re
-import unicodedata
-from collections.abc import Callable
 from typing import Final
 
 from markdown_it import MarkdownIt, rules_block, rules_inline
@@ -19,6 +17,10 @@ from mdit_py_plugins.container import container_plugin
 from mdit_py_plugins.footnote import footnote_plugin
 from mdit_py_plugins.footnote.index import footnote_ref
 
+from execution.text._as_written.definitions import parse_definition, show_unused_definitions
+from execution.text._as_written.delimiters import with_literal_delimiters
+from execution.text._as_written.formulas import ENVIRONMENT_START, environment_end, formula_at
+from execution.text._as_written.scripts import is_cjk as is_cjk
 from execution.text.html_tokens import ELEMENTS, VOID
 from execution.text.notices import ContentRefused
 from execution.text.sanitizer import ALLOWED_TAGS
@@ -30,13 +32,6 @@ URL_CHARS_MAX: Final = 4_096
 
 _TAG: Final = re.compile(r"<(?P<end>/?)(?P<name>[a-zA-Z][\w-]*+)(?P<bare>>)?")
 _END_TAG_OPTIONAL: Final = frozenset({"br", "hr", "wbr", "li"})
-_MATH: Final = re.compile(
-    r"\$\$[^$`]++\$\$"
-    r"|(?<![0-9A-Za-z$])\$(?![\s),])(?:(?!\*\*|\]\([h/#]|</|://)[^$`])+(?<![\s\\])\$(?![0-9A-Za-z_{(])"
-    r"|\\\((?:(?!\\[()])[^`])+\\\)|\\\[(?:(?!\\[\[\]])[^`])+\\\]"
-)
-_TEX: Final = re.compile(r"^\$|^\\.\s|\\[a-zA-Z]{2}|\w[\^_][\w{]| [=+<>] |^\\\([a-z]\\\)$")
-"""Tells a formula from brackets that were merely escaped."""
 _TEMPLATE: Final = re.compile(r"\{\{[^{}`]*+\}\}|\{%[^{}`]*%\}|\{/\*[^{}]*\*/\}")
 _LIQUID_RAW: Final = re.compile(r"\{%-? *(?:end)?raw *-?%\}")
 _HIGHLIGHT: Final = re.compile(r"\{(?:%-?|\{[<%]) *+highlight ++\"?([\w+#-]++)[^{}]*+\}\}?")
@@ -66,20 +61,18 @@ def new_parser() -> MarkdownIt:
     blocks.before("table", "limits", _check_nesting_limit, {"alt": interrupts})
     blocks.before("fence", "verbatim", _parse_verbatim_block, {"alt": interrupts})
     blocks.before("fence", "admonition", _parse_admonition, {"alt": interrupts})
+    blocks.before("fence", "environment", _parse_tex_environment)
+    blocks.at("reference", parse_definition)
+    parser.core.ruler.after("inline", "definitions", show_unused_definitions)
     blocks.at("html_block", _parse_html_block, {"alt": interrupts})
     inlines.before("escape", "verbatim", _parse_verbatim_inline)
     inlines.before("escape", "bare_link", _parse_bare_link)
     parser.inline.add_terminator_char(".")
     inlines.at("footnote_ref", _parse_footnote_reference)
     inlines.at("html_inline", _parse_html_inline)
-    inlines.at("emphasis", _relax_cjk_emphasis(rules_inline.emphasis.tokenize))
-    inlines.at("strikethrough", _relax_cjk_emphasis(rules_inline.strikethrough.tokenize))
+    inlines.at("emphasis", with_literal_delimiters(rules_inline.emphasis.tokenize))
+    inlines.at("strikethrough", with_literal_delimiters(rules_inline.strikethrough.tokenize))
     return parser
-
-
-def is_cjk(char: str) -> bool:
-    """Whether this is a Chinese, Japanese or Korean letter or punctuation mark."""
-    return bool(char) and unicodedata.east_asian_width(char) in ("W", "F", "H") and unicodedata.category(char) != "So"
 
 
 def _source_line(state: StateBlock, number: int) -> str:
@@ -124,20 +117,45 @@ def _parse_verbatim_block(state: StateBlock, start: int, end: int, silent: bool)
     return True
 
 
+def _parse_tex_environment(state: StateBlock, start: int, end: int, silent: bool) -> bool:
+    """Parse an environment that starts a block, because its lines could look like list items or a heading."""
+    environment = ENVIRONMENT_START.match(_source_line(state, start))
+    if environment is None or state.is_code_block(start):
+        return False
+    closing = environment_end(environment)
+    for last in range(start, end):
+        _check_nesting_limit(state, last, end, silent)
+        line = _source_line(state, last)
+        if closing in line or not line:
+            break
+    if not line.endswith(closing):
+        return False
+    if not silent:
+        state.push("math_block", "", 0).content = state.getLines(start, last + 1, state.sCount[start], False)
+        state.line = last + 1
+    return True
+
+
 def _parse_verbatim_inline(state: StateInline, silent: bool) -> bool:
     """Keep formulas and template tags as written, so that they can be typeset or reported."""
     char = state.src[state.pos]
     if char not in "$\\{":
         return False
-    found = (_TEMPLATE if char == "{" else _MATH).match(state.src, state.pos, state.posMax)
-    if found is None or (char != "{" and not _TEX.search(found[0])):
+    if char != "{":
+        formula = formula_at(state.src, state.pos, state.posMax)
+        if formula and not silent:
+            state.push("math_inline", "", 0).content = formula
+        state.pos += len(formula)
+        return bool(formula)
+    found = _TEMPLATE.match(state.src, state.pos, state.posMax)
+    if found is None:
         return False
     if not silent and found[0].startswith("{/*"):
         state.push("html_inline", "", 0).content = f"<!-- {found[0][3:-3].replace('>', '')} -->"
     elif not silent and _LIQUID_RAW.fullmatch(found[0]):
         state.env.setdefault("raw_tags", []).append(found[0])
     elif not silent:
-        state.push("text" if char == "{" else "math_inline", "", 0).content = found[0]
+        state.push("text", "", 0).content = found[0]
     state.pos = found.end()
     return True
 
@@ -201,19 +219,3 @@ def _parse_bare_link(state: StateInline, silent: bool) -> bool:
     state.push("text", "", 0).content = text
     opening.markup = state.push("link_close", "a", -1).markup = "linkify"
     return True
-
-
-def _relax_cjk_emphasis(rule: Callable[[StateInline, bool], bool]) -> Callable[[StateInline, bool], bool]:
-    """CommonMark wants a space outside a delimiter that touches punctuation. Waive that next to CJK text."""
-
-    def tokenize(state: StateInline, silent: bool) -> bool:
-        start, known = state.pos, len(state.delimiters)
-        if not rule(state, silent):
-            return False
-        before, after = state.src[start - 1 : start], state.src[state.pos : state.pos + 1]
-        if state.src[start] != "_" and (is_cjk(before) or is_cjk(after)):
-            for delimiter in state.delimiters[known:]:
-                delimiter.open, delimiter.close = bool(after.strip()), bool(before.strip())
-        return True
-
-    return tokenize

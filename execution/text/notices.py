@@ -32,11 +32,15 @@ class ContentRefused(ValueError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContentNotice:
-    """Something that will not work as its author probably expects. A `blocking` notice also opens a review."""
+    """Something that will not work as its author probably expects. A `blocking` notice also opens a review.
+
+    A note (`is_note`) is about a place that may well be meant as it is, so it never keeps an article from a selection.
+    """
 
     code: str
     message: str
     blocking: bool = False
+    is_note: bool = False
 
 
 def quote_excerpt(value: str) -> str:

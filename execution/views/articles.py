@@ -357,6 +357,7 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                     *_shown_to_approver(saga, "stays"),
                     *_frozen_plan(saga).get("warnings", ()),
                     *_appendix_notes(saga),
+                    *_frozen_plan(saga).get("text_notes", ()),
                 ),
             )
         )

@@ -28,6 +28,8 @@ _LAYOUT: Final = {
     "hr": ("\n\n---\n\n", ""),
 }
 """The text that replaces each start tag and end tag."""
+_STYLES: Final = frozenset({"del", "em", "s", "strong"})
+_SEPARATORS: Final = frozenset("\u3001\u3002\uff0c\uff1b,;/)")
 _INDENT_LEVELS_MAX: Final = 8
 _CLASS: Final = r"(?:wp-block-|has-text-align-|has-alpha-|language-|footnote)[\w+#.-]*+"
 _ATTRIBUTES: Final = rf'(?> (?:id="[\w-]*+"|data-align="\w++"|class="(?>{_CLASS} ?)++"))*+'
@@ -47,12 +49,13 @@ _TOKEN: Final = re.compile(
             rf'<a href="(?P<href>[^"<>]*+)"{_ATTRIBUTES}>(?P<label>[^<>]*+)</a>',
             r'<img src="(?P<src>[^"<>]*+)" alt="(?P<alt>[^"<>]*+)"(?: ?/)?>',
             rf"<(?P<end>/?)(?P<tag>ul|ol|li|{'|'.join(_LAYOUT)})"
-            rf'(?: start="(?P<start>[0-9]{{1,9}})")?{_ATTRIBUTES}(?: ?/)?>',
+            r'(?: (?:start="(?P<start>[0-9]{1,9})"|(?<=<li )value="(?P<value>[0-9]{1,9})"))?'
+            rf"{_ATTRIBUTES}(?: ?/)?>",
         )
     ),
     re.DOTALL,
 )
-_ENTITY: Final = re.compile(r"&(?:#0?(?:39|58|9[13])|quot|amp(?!;#?\w+;));")
+_ENTITY: Final = re.compile(r"&(?:#0?(?:3[49]|4[5-7]|58|9[136])|quot|amp(?!;#?\w+;));")
 
 
 def readable_lines(html: str) -> list[str]:
@@ -78,6 +81,7 @@ class _TextBuilder:
         self._breaks = 0
         self._lists: list[int | None] = []  # the next number of each open list; None for bullets
         self._after_bullet = False
+        self._styles: list[bool] = []  # whether each open style is shown as its tag
 
     def add_text(self, source: str) -> None:
         if source.strip() or "\n" not in source:
@@ -88,6 +92,8 @@ class _TextBuilder:
     def add_tag_token(self, token: re.Match[str]) -> None:
         if token["tag"] in ("ul", "ol", "li"):
             self._handle_list_tag(token)
+        elif token["tag"] in _STYLES:
+            self._handle_style_tag(token)
         elif token["tag"]:
             self._append_text(_LAYOUT[token["tag"]][bool(token["end"])])
         elif token["listing"] is not None:
@@ -105,8 +111,24 @@ class _TextBuilder:
         elif token["verbatim"]:
             self._append_text(token[0])
 
+    def _handle_style_tag(self, token: re.Match[str]) -> None:
+        """Inside a word, Markdown's marks would look like characters that readers get, as in `30*40*50`."""
+        name = token["tag"]
+        if token["end"]:
+            is_tag = bool(self._styles) and self._styles.pop()
+        else:
+            before = "" if self._breaks or not self.parts else self.parts[-1][-1]
+            after = token.string[token.end() : token.end() + 1]
+            # Bold text inside a CJK sentence is common, and has no spaces around it.
+            is_usual = name == "strong" and not before.isascii() and after not in _SEPARATORS
+            is_tag = not is_usual and (before.isalnum() or after in _SEPARATORS or before == ")")
+            self._styles.append(is_tag)
+        self._append_text(f"<{token['end']}{name}>" if is_tag else _LAYOUT[name][0])
+
     def _handle_list_tag(self, token: re.Match[str]) -> None:
         if token["tag"] == "li":
+            if token["value"] and self._lists and self._lists[-1] is not None:
+                self._lists[-1] = int(token["value"])
             self._after_bullet = False
             self._append_text("\n" if token["end"] else f"\n{self._next_list_bullet()}")
             self._after_bullet = not token["end"]

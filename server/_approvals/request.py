@@ -54,6 +54,7 @@ _CAUTIONS: Final = {
     "site_warnings": "Found on the site",
     "stays": "The undo cannot recall this",
     "hidden": "Invisible characters",
+    "text_notes": "May not read as written",
 }
 SHOWN_SEPARATELY: Final = frozenset(
     {*_CAUTIONS, "replaces", "revision", "search", "unchanged", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS, STEP_NOTICE}
@@ -498,8 +499,11 @@ class ApprovalScreen(RequestScreen):
         return bool(images) or self.needs_own_page()
 
     def needs_own_page(self) -> bool:
-        """Whether it has a risk or a picture without a copy. Additions do not count: many plugins add to every post."""
-        cautions = self.cautions().keys() - {_CAUTIONS["additions"]}
+        """Whether it has a risk or a picture without a copy.
+
+        Additions do not count, because many plugins add to every post. Nor do notes on the text, which lists show.
+        """
+        cautions = self.cautions().keys() - {_CAUTIONS["additions"], _CAUTIONS["text_notes"]}
         unseen = any(one["use"] != "featured" and not one["sha256"] for one in self.subject.get("pictures", ()))
         added = self.added_steps()
         return bool(cautions or self.subject.get("removed") or unseen or (added and added.has_final_step))

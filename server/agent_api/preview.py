@@ -158,7 +158,7 @@ def plan_of_command(root: Command, catalog: Catalog) -> PlanSummary:
         not_before_ms=root.not_before_ms,
         base_version=root.expected_version,
         known=root,
-        notes=tuple(params["plan"].get("warnings", ())),
+        notes=(*params["plan"].get("warnings", ()), *params["plan"].get("text_notes", ())),
         unchecked=catalog.intents[definition.intent].unchecked(params["plan"]),
     )
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.compat.site_home import home_for
 from tests.e2e.http_world import http_agent, reachable
-from tests.e2e.real import fresh_name, rows_of
+from tests.e2e.real import fresh_name, page, rows_of
 from tests.e2e.world import Home, answer
 from tests.editorial.steps import new_article
 from tests.server.wrapping.console import operating
@@ -66,8 +66,8 @@ async def test_released_search_fields_are_published_and_restored(release, tmp_pa
         assert new.remit("migrate").code == 0
         async with operating(SimpleNamespace(home=new.path)) as olivia:
             for name in ("waiting edit", "waiting article"):
-                page = await olivia.get(f"/approvals/{ids[name]}")
-                assert (hashes[name] in page.text, "draft-link" in page.text) == (True, False)
+                approval = await olivia.get(f"/approvals/{ids[name]}")
+                assert (hashes[name] in approval.text, "draft-link" in approval.text) == (True, False)
                 assert "<p>" in (await olivia.get(f"/previews/{ids[name]}")).text
             assert (await olivia.get("/")).text.count("Boil them.</span>") == 2
         with reachable(new) as server:
@@ -82,3 +82,26 @@ async def test_released_search_fields_are_published_and_restored(release, tmp_pa
                     assert search_fields(post["link"]) == original[name]
     assert [row.status for row in rows_of(wordpress, proposals["waiting article"]["title"])] == ["publish"]
     assert new.remit("verify").code == 0
+
+
+@pytest.mark.parametrize("release", ["22eabc42"], indirect=True)
+async def test_a_waiting_article_is_published_as_the_release_rendered_it(release, tmp_path, wordpress):
+    old = home_for(release, tmp_path, wordpress)
+    token = old.token.read_text().strip()
+    proposal = new_article(content='他说"你好"。\n30*40*50 __init__.py')
+    proposal["title"] += '今年"618"大促'
+    with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
+        async with http_agent(server.mcp, token) as agent:
+            command_id = answer(await agent.call("propose_publish", **proposal))["command_id"]
+            signed = (await agent.settled(command_id))["approval"]["content_hash"]
+
+    new = Home(old.path)
+    assert new.remit("migrate").code == 0
+    with reachable(new) as server:
+        async with http_agent(server.mcp, token) as agent:
+            resent = answer(await agent.call("propose_publish", **proposal))
+            assert (resent["command_id"], resent["approval"]["content_hash"]) == (command_id, signed)
+            status = await finish(new, agent, command_id)
+            assert answer(await agent.call("propose_publish", **proposal))["command_id"] == command_id
+    assert "30<em>40</em>50" in page(status["url"])[1]
+    assert [row.status for row in rows_of(wordpress, proposal["title"])] == ["publish"]

@@ -1,5 +1,7 @@
 """Rendered content on a real WordPress: what readers are served, and what the block editor accepts."""
 
+# ruff: noqa: RUF001 - the samples contain CJK punctuation
+
 import json
 import re
 
@@ -48,7 +50,7 @@ def test_every_markdown_construct_is_rendered_on_the_public_page(wordpress, role
     for markup in ('id="more-', "<strong>注意", "<audio", 'href="https://example.org/page?a=1', 'href="#fn1"'):
         assert markup in body
     assert set(re.findall('href="#([^"]+)', body)) <= set(re.findall('id="([^"]+)', body))
-    assert body.count("<br") == 2
+    assert body.count("<br") == 3
     assert "second desk" not in served
     assert same_text(title, post["title"]["rendered"])
     assert compare_rendering(html, served, whole_page=True) == ()
@@ -63,6 +65,15 @@ def test_random_text_and_code_survive_the_site(wordpress, role):
     rendered = publish(wordpress, html, role)["content"]["rendered"]
     assert Shown(rendered).code == article.code
     assert "".join(Shown(rendered).text.split()).replace("–", "--") == "".join(article.words)
+    assert compare_rendering(html, rendered) == ()
+
+
+def test_the_site_turns_no_quotation_mark_backwards_and_keeps_the_numbers_of_a_list(wordpress):
+    source = '他说"你好"，今年"618"用type="text"。\n\n**Ann**\'s "new **book**".\n\n3. Mai\n17. Mai'
+    html = render(source.encode(), "markdown").html
+    rendered = publish(wordpress, html, "author")["content"]["rendered"]
+    assert Shown(rendered).text.split()[:4] == ['他说“你好”，今年“618”用type="text"。', "Ann’s", "“new", "book”."]
+    assert '<li value="17">' in rendered
     assert compare_rendering(html, rendered) == ()
 
 

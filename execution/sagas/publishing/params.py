@@ -104,6 +104,7 @@ class PublishParams:
     undoes: the command that this edit reverses. `edit` may then name further `guards`, and what `stays`.
     create_categories: missing categories may be created.
     public_media_only: the agent may not see hidden posts, and so cannot use the files that are attached to them.
+    text_notes: places where the text may not read as its author meant. Unlike `warnings`, they restrict nothing.
     """
 
     site: str
@@ -169,6 +170,7 @@ class PublishParams:
     undoes: str = ""
     public_media_only: bool = False
     create_categories: bool = False
+    text_notes: tuple[str, ...] = ()
 
     @property
     def makes_public(self) -> bool:
@@ -178,8 +180,8 @@ class PublishParams:
 
     @property
     def proposal_hash(self) -> str:
-        """A hash over content, metadata, target and recipients."""
-        return params_digest(self)
+        """A hash over content, metadata, target and recipients. Notes change none of these."""
+        return params_digest(replace(self, text_notes=()))
 
     @property
     def resource(self) -> str:
@@ -199,7 +201,7 @@ class PublishParams:
         return cls(**{**values, **frozen, "mode": PublishMode(values["mode"])})
 
 
-_OMITTED_IF_EMPTY: Final = ("undoes", "create_categories")
+_OMITTED_IF_EMPTY: Final = ("undoes", "create_categories", "text_notes")
 """The rollback of a plan is planned again and compared, so parameters that were frozen without these stay the same."""
 _TUPLES: Final = frozenset(
     {
@@ -214,6 +216,7 @@ _TUPLES: Final = frozenset(
         "monitoring_tags",
         "require",
         "warnings",
+        "text_notes",
         "inline_images",
         "named",
         "pictures",

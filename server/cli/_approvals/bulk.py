@@ -78,6 +78,7 @@ class BulkApprovalItem:
             "details": [row for rows in self.shown.sections().values() for row in rows],
             "diff": self.shown.diff(whole=True) if self.shown.sections() and not self.apart else [],
             "notes": list(self.shown.notes),
+            "text_notes": subject.get("text_notes") or [],
         }
 
 
@@ -251,6 +252,7 @@ def _render_item(place: int, count: int, each: dict[str, Any]) -> tuple[Renderab
         *([(f"  {name}", value) for name, value in each["details"]] or [("changes", changes)]),
         *(("" if number else "diff", line) for number, line in enumerate(each["diff"])),
         *(("note", note) for note in each["notes"]),
+        *(("check the text", note) for note in each["text_notes"]),
         ("creates categories", ", ".join(each["new_categories"]) or None),
         ("creates tags", ", ".join(each["new_tags"]) or None),
         ("followed by", ", ".join(each["steps"]) or None),

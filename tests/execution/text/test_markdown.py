@@ -16,8 +16,8 @@ def html(source, content_format="markdown"):
     ("source", "expected"),
     [
         ("one\ntwo  \nthree", "<p>one two<br>three</p>"),
-        ("早上\n**浇水**。\n好", "<p>早上<strong>浇水</strong>。好</p>"),
-        ("한국어\n문장", "한국어 문장"),
+        ("早上" * 15 + "\n**浇水**。", "早上<strong>浇水</strong>。</p>"),
+        ("한국어 " * 9 + "한국어\n문장.", "한국어 문장"),
         ("これは**「重要」**です", "<strong>「重要」</strong>"),
         ("**스크립트(js)**는", "<strong>스크립트(js)</strong>"),
         ("## A b\n## A b", 'id="a-b-1"'),

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from execution.core.events import canonical
 from execution.sagas.publishing._content.data_urls import hide_data_urls, restore_data_urls
+from execution.text._as_written.quotes import curl_blocks
 from execution.text._elements import replace_elements
 from execution.text._json_ld.documents import START_TAG, find_scripts
 from execution.text.blocks import text_to_blocks, to_blocks, wrap_block
@@ -61,9 +62,13 @@ class RenderedContent:
     removed: tuple[str, ...] = ()
     warnings: tuple[ContentNotice, ...] = ()
 
+    def messages(self, *, notes: bool) -> tuple[str, ...]:
+        """Return the messages of either the notes or the other warnings."""
+        return tuple(each.message for each in self.warnings if each.is_note == notes)
+
 
 def render(content: bytes, content_format: str, *, title: str = "") -> RenderedContent:
-    """Return the article as HTML or block markup. Blocking warnings come first. Raises ContentRefused."""
+    """Return the article as HTML or block markup. Blocking warnings come first, notes last. Raises ContentRefused."""
     assert content_format in FORMATS, content_format
     try:
         text = content.decode()
@@ -71,11 +76,11 @@ def render(content: bytes, content_format: str, *, title: str = "") -> RenderedC
         raise ContentRefused("not_utf8") from None
     source = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff"))
     if content_format == "text":
-        html = text_to_blocks(source)
+        html = curl_blocks(text_to_blocks(source))
         return RenderedContent(html=html, warnings=(*lint(html, content_format), *title_warnings("", title)))
     rendered = _render_markdown(source, title) if content_format == "markdown" else RenderedContent(html=text)
     warnings = (*rendered.warnings, *lint(rendered.html, content_format), *title_warnings(rendered.html, title))
-    return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: not notice.blocking)))
+    return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: (not notice.blocking, notice.is_note))))
 
 
 def _render_markdown(text: str, title: str) -> RenderedContent:
@@ -89,7 +94,7 @@ def _render_markdown(text: str, title: str) -> RenderedContent:
         raise ContentRefused("unclosed_html")
     removed = removed_by_clean(converted.html)
     warnings = (*_omission_notices(keys, removed, converted.html), *converted.warnings)
-    html = to_blocks(without_title_heading(before + after, title))
+    html = curl_blocks(to_blocks(without_title_heading(before + after, title)))
     return RenderedContent(html=restore_data_urls(html, hidden), removed=removed, warnings=warnings)
 
 

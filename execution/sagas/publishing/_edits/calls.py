@@ -22,6 +22,7 @@ from execution.ports._site_parts import (
     MEDIA,
     SEARCH_FIELD,
     TEXT_FIELD,
+    TEXT_NOTES_FIELD,
     UNCHANGED_SUFFIX,
     UNSAVABLE,
     part_kind,
@@ -135,6 +136,7 @@ async def _preview(
     fields: dict[str, Any] = {"URL": base.url, **changed_values(params, base)}
     fields |= await alt_text_fields(ports, params, now_ms)
     fields |= _ratings_and_prices(content)
+    fields |= {TEXT_NOTES_FIELD: " ".join(params.text_notes)} if params.text_notes else {}
     if search:
         fields[SEARCH_FIELD] = search
     if params.makes_public:
@@ -240,5 +242,6 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     needs_person=_needs_person,
     read_ahead=_read_ahead,
     name_of=_post_name,
+    settled_at_turn=("text_notes",),  # a plan that was signed without them still covers its calls
     is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )

@@ -455,6 +455,7 @@ def _proposed_fields(params: PublishParams) -> dict[str, Any]:
         "hidden": list(params.hidden),
         "policy_version": params.policy_version,
         **({"warnings": list(params.warnings)} if params.warnings else {}),
+        **({"text_notes": list(params.text_notes)} if params.text_notes else {}),
         **({"fields": dict(params.fields)} if params.fields else {}),
         **({"edits": [*params.named, *(params.fields or ()), *params.edit.get("shown", ())]} if params.edit else {}),
         **({"stays": params.edit["stays"]} if params.edit and "stays" in params.edit else {}),

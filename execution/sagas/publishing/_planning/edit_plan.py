@@ -58,13 +58,14 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         each.message
         for each in render(base.content.encode(), params.content_format, title=unescape(base.title)).warnings
     }
-    warnings = (*text.warnings, *(each.message for each in text.content.warnings), *params.warnings)
+    warnings = (*text.warnings, *text.content.messages(notes=False), *params.warnings)
     limits = _limits_of_account(proposal, named)
     params = replace(
         params,
         named=named,
         edit=_changes_besides_content(base, params, named, text) | limits,
         removed=text.content.removed,
+        text_notes=text.content.messages(notes=True),
         hidden=_new_invisible_chars(params.hidden, base, html),
         warnings=(*limits.get(FINAL, ()), *dict.fromkeys(each for each in warnings if each not in known)),
     )
@@ -113,7 +114,7 @@ def frozen_edit(plan: Plan, params: PublishParams, proposal: Proposal, html: str
             **plan.artifacts,
             **{artifact_ref(_sha256(one)): one.encode() for one in (base.content, html, read)},
         },
-        notes=tuple(dict.fromkeys((*params.warnings, *plan.notes))),
+        notes=tuple(dict.fromkeys((*params.warnings, *plan.notes, *params.text_notes))),
     )
 
 

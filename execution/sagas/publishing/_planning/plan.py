@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
+from html import unescape
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
@@ -44,6 +45,7 @@ from execution.sagas.publishing._planning.field_plan import proposed_fields
 from execution.sagas.publishing._site.links import site_links
 from execution.sagas.publishing.params import PublishMode, PublishParams, artifact_ref
 from execution.text._article_advice import NOT_A_DRAFT
+from execution.text._as_written.quotes import curl_plain_text
 from execution.text._images import image_type
 from execution.text._json_ld.claims import claim_warnings
 from execution.text.invisible_chars import suspicious_characters
@@ -104,11 +106,24 @@ def plan_publication(
     """The plan of one publication. `proposal.content` holds the bytes, of a `payload_ref` too. Raises IntakeRefused."""
     if proposal.base is not None and UNDOES in proposal.arguments:
         return plan_undo(partial(_plan_whole_article, settings), proposal, previous)
+    proposal = _with_curled_quotes(proposal)
     if proposal.base is not None:
         return plan_edit(partial(_plan_whole_article, settings), proposal, previous)
     if proposal.arguments.get(CHANGES):
         raise IntakeRefused("base_version_unknown", field="base_version", detail="Read the post again to edit it.")
     return _plan_whole_article(settings, proposal, content_sha256, previous)
+
+
+def _with_curled_quotes(proposal: Proposal) -> Proposal:
+    """Curl the marks that the site would curl backwards in a title or an excerpt, unless the post has that text."""
+    curled = {
+        name: curl_plain_text(text)
+        for name in ("title", "excerpt")
+        if isinstance(text := proposal.arguments.get(name), str)
+        and len(text) <= LIMITS["excerpt"]
+        and text != unescape((proposal.base or {}).get(name, ""))
+    }
+    return replace(proposal, arguments={**proposal.arguments, **curled})
 
 
 def _plan_whole_article(
@@ -134,7 +149,8 @@ def _plan_whole_article(
         content_sha256=hashlib.sha256(content).hexdigest(),
         content_bytes=len(content),
         removed=rendered.removed,
-        warnings=(*(notice.message for notice in rendered.warnings), *_claim_warnings(proposal, rendered.html, title)),
+        warnings=(*rendered.messages(notes=False), *_claim_warnings(proposal, rendered.html, title)),
+        text_notes=rendered.messages(notes=True),
         hidden=_invisible_chars(
             {"title": title, "excerpt": _text_argument(arguments, "excerpt"), "content": content.decode()}
         ),
@@ -197,6 +213,7 @@ def _with_status(params: PublishParams, status: str) -> PublishParams:
 def _build_publish_plan(
     frozen: PublishParams, content: bytes, files: Mapping[str, bytes], publish_at: datetime | None, rules: SiteRules
 ) -> Plan:
+    lost = _DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else ()
     return Plan(
         params=frozen.to_json(),
         resources=(frozen.resource, f"slug/{frozen.site}/{frozen.slug}"),
@@ -204,7 +221,7 @@ def _build_publish_plan(
         base_version=frozen.base_version,
         artifacts={artifact_ref(frozen.content_sha256): content, **files},
         media_types={ref: image_type(file) or "" for ref, file in files.items()},
-        notes=frozen.warnings + (_DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else ()),
+        notes=(*frozen.warnings, *lost, *frozen.text_notes),
     )
 
 

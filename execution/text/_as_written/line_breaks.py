@@ -12,21 +12,35 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
+from execution.text._as_written.cjk_lines import cjk_breaks_to_keep
+from execution.text._as_written.scripts import display_width
+
 SHORT_COLUMNS_MAX: Final = 60
 """Prose is rarely wrapped narrower than this."""
 PHRASE_COLUMNS_MAX: Final = 32
 
 _BOLD_LABEL: Final = re.compile(r"(\*\*?|__)[^*_]{1,60}(?:[:\uff1a]\1|\1 ?[:\uff1a]|\1 [-\u2013\u2014] )")
 _LABEL: Final = re.compile(r"[\w.&/'()-]{1,24}(?: [\w.&/'()\u2013-]{1,24}){0,3} ?(?::\s|\uff1a)")
-_MARKER: Final = re.compile(r"[\u2022\u2023\u2013\u2014\u2192\xb7]|\(?\w\) |\[\d+\] |\d\ufe0f|\d\d?:\d\d\b")
+_MARKER: Final = re.compile(r"[\u2022\u2023\u2013\u2014\u2192\xb7]|\(?\w\) |\d\d?\. |\[\d+\] |\d\ufe0f|\d\d?:\d\d\b")
 _BOLD_LINE: Final = re.compile(r"\*\*[^*]+\*\*:?")
 _IMAGE_LINE: Final = re.compile(r"!\[[^\[\]]*+\]\([^()]++\)")
 _LINK_LINE: Final = re.compile(r"\[[^\[\]]++\]\([^()]++\)|<?(?:https?://|www\.|[\w.+-]*+@)\S++(?<![.,])")
+_OPEN_PHRASE: Final = re.compile(
+    r" (?:a|an|and|are|as|at|by|for|from|in|is|of|on|or|than|the|to|was|with"
+    r"|auf|das|dem|den|der|die|für|mit|und|von|zu|à|de|des|du|el|en|et|la|le|les|y)\Z"
+)
+"""Words that cannot end a phrase."""
+_QUANTITY: Final = re.compile(r"\d[\d.,]{0,5}(?: ?[a-zA-Z%]{1,8})?")
 _SENTENCE_END: Final = re.compile(r"(?<!Inc|Ltd|[ap]\.m| St| Jr| Co)[.!?\u3002\uff01\uff1f][\"'\u2019\u201d)*_]*\Z")
 
 
 def line_breaks_to_keep(source_lines: Sequence[str]) -> list[bool]:
     """Return, for each line of a paragraph except the last, whether a line break follows it."""
+    reasons = zip(_breaks_in_any_language(source_lines), cjk_breaks_to_keep(source_lines), strict=True)
+    return list(map(any, reasons))
+
+
+def _breaks_in_any_language(source_lines: Sequence[str]) -> list[bool]:
     lines = [line.strip() for line in source_lines]
     explicit = any(line.endswith(("  ", "\\")) for line in source_lines[:-1])
     if not explicit and _are_short_lines(lines):
@@ -38,7 +52,7 @@ def line_breaks_to_keep(source_lines: Sequence[str]) -> list[bool]:
 
 def _display_width(line: str) -> int:
     """The display width, exact only for short lines."""
-    return sum(1 + (unicodedata.east_asian_width(char) in "WF") for char in line[: SHORT_COLUMNS_MAX + 1])
+    return display_width(line[: SHORT_COLUMNS_MAX + 1])
 
 
 def _first_character(line: str) -> str:
@@ -63,12 +77,21 @@ def _are_short_lines(lines: list[str]) -> bool:
         return False
     if len(lines) > 2 and widest <= PHRASE_COLUMNS_MAX and not any(map(_ends_sentence, lines)):
         return not lines[-1].endswith(":")
-    if not all(_starts_new_sentence(line) for line in lines[1:]):
+    if not all(_starts_new_sentence(line) for line in lines[1:]) or _is_one_wrapped_sentence(lines):
         return False
     if not _ends_sentence(lines[-1]):
         return not lines[-1].endswith(":")
     unfinished = [line for line in texts if not _ends_sentence(line)]
     return len(texts) == len(lines) and (len(unfinished) > 1 or any(line.endswith(",") for line in unfinished))
+
+
+def _is_one_wrapped_sentence(lines: list[str]) -> bool:
+    """Whether the second of two lines starts with a number or a name only because the sentence goes on with one."""
+    if len(lines) != 2 or _starts_item(lines[1]):
+        return False
+    *words, last_word = lines[0].split() or [""]
+    is_unfinished = len(words) > 2 and last_word.isalpha() and last_word.islower() and not words[0][0].isdigit()
+    return bool(_OPEN_PHRASE.search(lines[0]) or (is_unfinished and _QUANTITY.fullmatch(lines[1])))
 
 
 def _starts_new_sentence(line: str) -> bool:
@@ -81,6 +104,8 @@ def _starts_new_sentence(line: str) -> bool:
 def _is_standalone_line(lines: list[str], at: int) -> bool:
     """Whether line `at` follows a bold title, a greeting or an image, or is a note, a sign-off or an attribution."""
     before, line = lines[at - 1], lines[at]
+    if _BOLD_LINE.fullmatch(before) and _BOLD_LINE.fullmatch(line):
+        return True
     if _first_character(line).islower():
         return False
     if _ends_sentence(before) and (
