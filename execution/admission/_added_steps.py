@@ -8,6 +8,7 @@ from dataclasses import asdict, replace
 from typing import Any, Final
 
 from pydantic import ValidationError
+from pydantic_core import ErrorDetails
 
 from execution.catalog import AddedStepSupport, Catalog, CatalogEntry, Plan
 from execution.core._person import access_signers_of, person_of
@@ -17,6 +18,7 @@ from execution.core.events import canonical, length_prefixed
 from execution.core.follow_up import ADDED_STEPS, SKIP_STEPS
 from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal, Proposer
+from execution.text._phrases import Phrase, for_people
 
 _ARTICLE_ID_CHARS_MAX: Final = 16
 """With the step's name and a hash, this keeps the object's ID within one resource segment."""
@@ -78,7 +80,7 @@ def _argument_problems(intent: CatalogEntry, given: Mapping[str, Any]) -> list[t
     try:
         intent.tool.arguments.model_validate_json(canonical(given), by_name=True)
     except ValidationError as error:
-        return [(each["loc"][0], each["msg"]) for each in error.errors() if each["loc"]]
+        return [(each["loc"][0], _problem_of(each)) for each in error.errors() if each["loc"]]
     return []
 
 
@@ -106,10 +108,22 @@ def render_arguments(catalog: Catalog, step: AddedStep, scope: Mapping[str, Any]
 def _describe(error: ValueError) -> str:
     """Name the argument and the rule. Pydantic's own text would also quote the value."""
     if not isinstance(error, ValidationError):
-        return str(error).rstrip(".")
+        return _without_agent_advice(error)
     first = error.errors(include_input=False, include_url=False)[0]
-    message = first["msg"].removeprefix("Value error, ").rstrip(".")
-    return ": ".join(filter(None, (".".join(map(str, first["loc"])), message)))
+    return ": ".join(filter(None, (".".join(map(str, first["loc"])), _problem_of(first))))
+
+
+def _problem_of(found: ErrorDetails) -> str:
+    cause = found.get("ctx", {}).get("error")
+    if found["type"] == "value_error" and isinstance(cause, ValueError):
+        return _without_agent_advice(cause)
+    return found["msg"].rstrip(".")
+
+
+def _without_agent_advice(error: ValueError) -> str:
+    """A step's arguments come from the configuration, so advice to an agent cannot apply."""
+    is_phrase = len(error.args) == 1 and isinstance(error.args[0], Phrase)
+    return (for_people(error.args[0]) if is_phrase else str(error)).rstrip(".")
 
 
 def step_proposer(article: Command, until_ms: int | None = None) -> Proposer:

@@ -188,6 +188,10 @@ class StepDefinition(Generic[P]):
     evidence: Callable[[StepContext], Mapping[str, str]] = _no_evidence
 
 
+AGENT_ADVICE: Final = "agent_advice"
+"""In a journaled finding, the end of `detail` that only the agent can act on. Older findings lack it."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckFinding:
     """One thing that a check found wrong. `code` is stable; `where` names the field.

@@ -2,7 +2,9 @@
 
 from typing import Final
 
-NOT_A_DRAFT: Final = (
-    "This post is not a draft. Remove `status` to change it, use `unpublish` to take it down, or save the draft under "
-    "a new article_id and slug."
+from execution.text._phrases import with_agent_advice
+
+NOT_A_DRAFT: Final = with_agent_advice(
+    "This post is not a draft.",
+    "Remove `status` to change it, use `unpublish` to take it down, or save the draft under a new article_id and slug.",
 )

@@ -62,10 +62,14 @@ def join_phrases(texts: Iterable[str], separator: str = " ") -> str:
 
 def phrase(template: str, /, **values: object) -> str:
     """Like `template.format(**values)`, and keep the parts of the values. The template must be Remit's own text."""
-    texts = []
-    for literal, name, _format, _conversion in Formatter().parse(template):
-        value = values[name] if name else ""
-        texts += [literal, value if isinstance(value, str) else str(value)]
+    texts: list[str] = []
+    for part in parts_of(template):
+        if isinstance(part, ForAgent):
+            texts.append(ForAgent(part.format(**values)))
+            continue
+        for literal, name, _format, _conversion in Formatter().parse(part):
+            value = values[name] if name else ""
+            texts += [literal, value if isinstance(value, str) else str(value)]
     return join_phrases(texts, "")
 
 
@@ -83,6 +87,12 @@ def for_people(text: str) -> str:
         elif kept and kept[-1] == " ":
             kept.pop()
     return join_phrases(kept, "")
+
+
+def agent_advice_of(text: str) -> str:
+    """Return the end of the text that `for_people` leaves out, so that it can be stored beside the whole."""
+    kept = for_people(text)
+    return text[len(kept) :] if text.startswith(kept) else ""
 
 
 def step_names(names: Iterable[str], separator: str = ", ") -> str:

@@ -15,6 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import UNDOES
 from execution.core._host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
+from execution.core.definition import AGENT_ADVICE
 from execution.core.events import FactType
 from execution.core.kinds import DESCRIPTION_DROPPED
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
@@ -22,7 +23,7 @@ from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text._article_advice import NOT_A_DRAFT
-from execution.text._phrases import with_review_hint
+from execution.text._phrases import ForAgent, join_phrases, phrase, with_agent_advice, with_review_hint
 from execution.views._kept_drafts import kept_draft_note
 from execution.views.presenter import Findings, Presenter
 from execution.views.titles import SPOKEN_CHARS_MAX, shorten_title, undone_noun
@@ -33,17 +34,25 @@ _PROBLEMS: Final = {
     '> Name".',
     "unknown_tag": "A tag does not exist on the site: {tags}. Remove it, or create it in WordPress.",
     "unknown_term": "A category or tag does not exist on the site: {terms}. Remove it, or create it in WordPress.",
-    "slug_taken": 'The slug "{slug}" is in use, possibly by this same article. If it is, take over that '
-    "{post_type} (take_over=true); otherwise use a different slug.",
+    "slug_taken": with_agent_advice(
+        'The slug "{slug}" is in use, possibly by this same article.',
+        "If it is, take over that {post_type} (take_over=true); otherwise use a different slug.",
+    ),
     "request_too_large": "The site's upload limit is too small for {subject}. Make it smaller.",
-    FIREWALL: f"The site's host blocked {{subject}}. {HOST_ADVICE[FIREWALL]} Then propose it again.",
+    FIREWALL: with_agent_advice(
+        f"The site's host blocked {{subject}}. {HOST_ADVICE[FIREWALL]}", "Then propose it again."
+    ),
     UNSTORABLE: HOST_ADVICE[UNSTORABLE],
     "image_unavailable": "An image cannot be used. Choose another one.",
     "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
-    "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
-    "ambiguous_slug": 'Several pages have the slug "{slug}". Set slug to the full path of one.',
+    "nothing_to_take_over": with_agent_advice(
+        'No {post_type} has the slug "{slug}".', "Correct slug or post_type, or remove take_over."
+    ),
+    "ambiguous_slug": with_agent_advice('Several pages have the slug "{slug}".', "Set slug to the full path of one."),
     "not_a_draft": NOT_A_DRAFT,
-    "post_scheduled": 'The post is scheduled. Remove notify, or set status "publish" to publish it now.',
+    "post_scheduled": with_agent_advice(
+        "The post is scheduled.", 'Remove notify, or set status "publish" to publish it now.'
+    ),
     "nothing_to_change": "The edit names no change that the site can store.",
     "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
     "field_refused": "The site cannot take the value of {where}. Correct or remove it.",
@@ -58,11 +67,17 @@ _PROBLEMS: Final = {
     "required_field_missing": "This site requires {where}. Add it.",
     "not_stored": "The site did not store {where}. Remove it, or ask an administrator to check the WordPress "
     "account's role.",
-    "live_changed": "Someone changed the post in WordPress. To keep their work, read the post (query_command_status "
-    "with for_edit) and send your change as an edit.",
-    "base_changed": "Someone changed the post in WordPress after it was read, and nothing was overwritten. Read the "
-    "post again and send the same change with the new arguments.",
-    "live_gone": "The post of the previous version was deleted in WordPress. Propose the article again to recreate it.",
+    "live_changed": with_agent_advice(
+        "Someone changed the post in WordPress.",
+        "To keep their work, read the post (query_command_status with for_edit) and send your change as an edit.",
+    ),
+    "base_changed": with_agent_advice(
+        "Someone changed the post in WordPress after it was read, and nothing was overwritten.",
+        "Read the post again and send the same change with the new arguments.",
+    ),
+    "live_gone": with_agent_advice(
+        "The post of the previous version was deleted in WordPress.", "Propose the article again to recreate it."
+    ),
 }
 """Used when a code comes without a sentence of its own."""
 
@@ -95,13 +110,19 @@ _SAVED: Final = {
     "future": "saved as a scheduled post",
 }
 _FAILURES: Final = {
-    "changed_since": "Someone has changed the post since that command, so nothing was undone. Undo the later change "
-    "first, or read the post and propose an edit or a takedown.",
+    "changed_since": with_agent_advice(
+        "Someone has changed the post since that command, so nothing was undone.",
+        "Undo the later change first, or read the post and propose an edit or a takedown.",
+    ),
     "redirect_needs_plugin": "A redirect needs the current version of Remit's WordPress plugin. Upload "
     "wordpress/remit.zip from the Remit home under Plugins > Add Plugin, or unpublish without redirect_to.",
-    "redirect_target_not_live": "redirect_to is not the exact URL of another public page of the site. Read that page, "
-    "and propose the next version with its URL.",
-    "nothing_to_redirect": "The post is only scheduled, so it has no public URL. Unpublish it without redirect_to.",
+    "redirect_target_not_live": with_agent_advice(
+        "redirect_to is not the exact URL of another public page of the site.",
+        "Read that page, and propose the next version with its URL.",
+    ),
+    "nothing_to_redirect": with_agent_advice(
+        "The post is only scheduled, so it has no public URL.", "Unpublish it without redirect_to."
+    ),
     "already_unpublished": "The post is no longer published, so there is nothing to take down.",
     "markup_stripped": "Saving the post would make WordPress remove markup that should stay or be restored, such as an "
     "embed. An administrator must give Remit's account the unfiltered_html capability, or make this change by hand.",
@@ -192,7 +213,7 @@ class ArticlePresenter(Presenter):
                 return StatusMessage("is on the site, but some fields are missing", activity="Remit is adding them.")
             return None
         if root.error_code == ErrorCode.STILL_PUBLISHED:
-            advice = "To change it, propose the next version."
+            advice = ForAgent("To change it, propose the next version.")
             return StatusMessage("was not repeated, because its post still exists", (advice,))
         if any(row.compensates and row.state is State.FAILED and row.error_code == PUBLIC for row in rows):
             return StatusMessage(f"was not {past} by this command, but someone else made the article public")
@@ -273,7 +294,7 @@ def _slug_advice(conn: Connection, saga: SagaState, finding: Mapping[str, str]) 
             check_take_over(conn, saga.root.tenant, {**plan, "take_over": True, "post_type": post_type})
     except IntakeRefused:
         detail = f'The slug "{plan["slug"]}" belongs to an article with another article_id. Use a different slug.'
-        return {**finding, "detail": detail}
+        return {**finding, "detail": detail, AGENT_ADVICE: ""}
     return finding
 
 
@@ -307,9 +328,11 @@ def _describe_finding(finding: Mapping[str, str], plan: Mapping[str, Any]) -> st
         return ""
     template, detail = _PROBLEMS.get(finding["code"], ""), finding.get("detail", "")
     if detail and "{detail}" not in template:
-        return detail
+        advice = finding.get(AGENT_ADVICE, "")
+        return join_phrases((detail.removesuffix(advice), ForAgent(advice)), "")
     categories, tags = plan.get("categories", []), plan.get("tags", [])
-    return template.format(
+    return phrase(
+        template,
         detail=detail,
         subject=finding.get("subject", "the content or an image"),
         where=finding.get("where", "content"),
@@ -368,7 +391,9 @@ def _appendix_notes(saga: SagaState) -> Iterator[str]:
     """Say where the sources and the structured data do less than the agent may expect. Neither is a risk."""
     arguments = parse_params(saga.root.params or "{}").get("arguments", {})
     if arguments.get("sources") and not arguments.get("show_sources"):
-        yield "Readers do not see `sources`. To list them below the article, send show_sources=true."
+        yield with_agent_advice(
+            "Readers do not see `sources`.", "To list them below the article, send show_sources=true."
+        )
     if data := arguments.get("structured_data"):
         from execution.text._json_ld.essentials import rich_result_notes
 

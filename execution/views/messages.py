@@ -15,7 +15,7 @@ from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Phase, RejectionReason, State
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
-from execution.text._phrases import OffPage, join_phrases, phrase, step_names, timestamp, with_review_hint
+from execution.text._phrases import ForAgent, OffPage, join_phrases, phrase, step_names, timestamp, with_review_hint
 from execution.text.timestamps import format_timestamp
 from execution.views.articles import CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import uncompensated_steps
@@ -70,7 +70,7 @@ _REJECTIONS: Final = {
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
 WORKING: Final = "Remit is working on it."
-_NOT_ELSEWHERE: Final = "Do not propose it elsewhere."
+_NOT_ELSEWHERE: Final = ForAgent("Do not propose it elsewhere.")
 _LOOK: Final = with_review_hint("An administrator must review a finding")
 
 
@@ -139,7 +139,7 @@ def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessa
         return special
     if any(row.is_pending and row.effect_class is EffectClass.PIVOT for row in saga.members):
         message = _with_activity(StatusMessage(f"is not {past} yet"), presenter, told)
-        return message.with_notes("Do not propose it again.")
+        return message.with_notes(ForAgent("Do not propose it again."))
     if told.is_running and not (told.unknown or told.review or told.outage):
         return StatusMessage("is running", activity="Remit is waiting for the result.", notes=(_NOT_ELSEWHERE,))
     if told.unproven:
@@ -264,7 +264,7 @@ def _with_activity(message: StatusMessage, presenter: Presenter, told: MessageFa
 def _describe_open_step(presenter: Presenter, told: MessageFacts) -> str:
     saga = presenter.saga
     if told.problems:
-        return f"It needs a correction or an administrator's review. {told.problems[0]}"
+        return join_phrases(("It needs a correction or an administrator's review.", told.problems[0]))
     if told.review:
         causes = (presenter.explain(review.cause) for review in saga.reviews if review.closed_at_ms is None)
         why = next(filter(None, causes), "")

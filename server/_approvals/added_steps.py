@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from execution.core._plans.added_steps import Occasion, ShownStep, StepsPreview
 from execution.core._plans.step_copies import StepCopy
+from server._approvals.stored_wording import reworded_for_people
 
 _HEADINGS: Final[Mapping[str, str]] = {
     Occasion.PUBLICATION: "Sent after the publication",
@@ -50,7 +51,7 @@ def steps_view(signed: Mapping[str, Any], *, is_run: bool = False) -> StepsView 
     if not preview.steps and not preview.left_out:
         return None
     heading = "Sent after your approval" if is_run else _HEADINGS.get(preview.occasion, "Sent afterwards")
-    left_out = [f"{name} is not sent, because {reason}." for name, reason in preview.left_out.items()]
+    left_out = [reworded_for_people(f"{name} is not sent, because {why}.") for name, why in preview.left_out.items()]
     problems = [f"{step.name}: {sentence}" for step in preview.steps for sentence in (*step.losses, *step.doubts)]
     return StepsView(
         heading=heading if preview.steps else _NOTHING_SENT,

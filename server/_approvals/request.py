@@ -32,7 +32,7 @@ from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, featured_among, shown_pictures
-from server._approvals.stored_wording import is_claim_warning
+from server._approvals.stored_wording import is_claim_warning, reworded_for_people
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
@@ -474,6 +474,7 @@ class ApprovalScreen(RequestScreen):
     def cautions(self) -> dict[str, list[str]]:
         """Return what the approver must not overlook, by heading."""
         found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
+        found[_CAUTIONS["search_risks"]] = list(map(reworded_for_people, found[_CAUTIONS["search_risks"]]))
         found |= self.unsigned_cautions
         found |= self.step_risks()
         found |= self._content_cautions()

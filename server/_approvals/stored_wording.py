@@ -9,6 +9,20 @@ from __future__ import annotations
 from typing import Final
 
 _WAS: Final = " (was: "
+_FOR_PEOPLE: Final = {
+    ". If the task gives no value for it, ask the user instead of inventing one": "",
+    "The user can change it in WordPress.": "An editor can change it in WordPress.",
+    "Ask the user to run `remit init": "An administrator can run `remit init",
+    "Ask the user to upload wordpress/remit.zip": "An administrator can upload wordpress/remit.zip",
+    "To change that too, set seo.title.": "The agent can change that too, as the SEO title.",
+}
+
+
+def reworded_for_people(text: str) -> str:
+    """Return a signed sentence without the words in it that address the agent."""
+    for signed, shown in _FOR_PEOPLE.items():
+        text = text.replace(signed, shown)
+    return text
 
 
 def is_exception(summary: str) -> bool:

@@ -20,6 +20,7 @@ from execution.store._access import authority
 from execution.store._commands import registry
 from execution.store._commands.added_steps import replacing_runs
 from execution.store.connection import Connection
+from execution.text._phrases import for_people
 from server._history.lookup import find_status, saga_of
 from server._permissions.operators import approvers_for, check_others_approve, known_operators
 from server._permissions.policy import require
@@ -43,9 +44,8 @@ async def repeat_command(at: Installation, command_id: str, *, operator: str, re
             at, *build_repeat_proposal(saga, at.catalog, operator=operator, reason=reason, now_ms=now_ms)
         )
     except CommandFailed as error:
-        raise CommandFailed(
-            error.code, f"{error.message} {(await find_status(at, command_id)).say_to_user}", error.fix
-        ) from None
+        status = for_people((await find_status(at, command_id)).say_to_user)
+        raise CommandFailed(error.code, f"{error.message} {status}", error.fix) from None
 
 
 def _refuse_replaced_step(root: Command, conn: Connection) -> None:

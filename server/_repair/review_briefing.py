@@ -13,7 +13,7 @@ from execution.core.follow_up import STEP_FAILED
 from execution.core.identity import ARTICLE
 from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, EffectClass, ReviewKind, State
 from execution.proposal import CommandView
-from execution.text._phrases import join_phrases, phrase, timestamp
+from execution.text._phrases import for_people, join_phrases, phrase, timestamp
 from execution.text._plurals import list_first
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
@@ -120,7 +120,7 @@ def _describe_response(case: ReviewCase, view: CommandView) -> str:
         return "The step did not succeed."
     cause = case.review.cause.replace("_", " ")
     if case.row.kind is CommandKind.GATE:
-        return " ".join(view.problems) or f"Remit stopped here: {cause or 'see the evidence below'}."
+        return for_people(join_phrases(view.problems)) or f"Remit stopped here: {cause or 'see the evidence below'}."
     if case.review.kind is ReviewKind.LATE_FACT and cause:
         return f"Remit learned later: {cause}."
     attempts = case.saga.attempts_of(case.row.command_id)

@@ -9,7 +9,6 @@ from execution.admission.history import load_object_state
 from execution.core.command import Command
 from execution.core.kinds import kind_of
 from execution.store.connection import Connection
-from server._permissions.operators import available_operators
 from server._repair.obstacles import Obstacle, is_frozen, obstacle_to_change
 from server.configuration.roles import OperatorVerb
 from server.console.rendering import OperatorRequest
@@ -37,5 +36,4 @@ def _read_offer(visit: OperatorRequest, root: Command, conn: Connection) -> With
     obstacle = obstacle_to_change(visit.at, conn, root)
     if obstacle is None and is_frozen(conn, root):
         obstacle = Obstacle("Remit can withdraw it once the freeze is lifted.")
-    people = available_operators(visit.at.config.settings, OperatorVerb.WITHDRAW)
-    return WithdrawalOffer(people=people, obstacle=obstacle)
+    return WithdrawalOffer(people=visit.people_who_may(OperatorVerb.WITHDRAW), obstacle=obstacle)

@@ -19,11 +19,13 @@ from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
 from execution.core._reviews.orphan import BY_HAND, OPTIONS
 from execution.core.command import Review, SagaState
+from execution.core.definition import AGENT_ADVICE
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
 from execution.store._commands import registry
 from execution.store._objects.search import OPEN
+from execution.text._phrases import for_people
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
@@ -395,17 +397,29 @@ async def review_page(visit: OperatorRequest) -> Response:
         answer_count=len(case.options),
         case=case,
         version=version,
-        causes=(*view.problems, *causes_of(case.saga)),
+        causes=(*map(for_people, view.problems), *causes_of(case.saga)),
         view=view,
         facts=[
             (name, format_value(value))
-            for name, value in {**case.facts, "arguments": None if change else case.arguments}.items()
+            for name, value in {
+                **_facts_for_people(case.facts),
+                "arguments": None if change else case.arguments,
+            }.items()
             if value and name != "three_way"
         ],
         compared=compared,
         others=others,
         may=_allowed_actions(visit),
     )
+
+
+def _facts_for_people(facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Leave out what a review's findings advise the agent."""
+    findings = [dict(each) for each in facts.get("findings") or ()]
+    for finding in findings:
+        if advice := finding.pop(AGENT_ADVICE, ""):
+            finding["detail"] = finding["detail"].removesuffix(advice)
+    return {**facts, "findings": findings}
 
 
 def _review_version(review: Review) -> str:

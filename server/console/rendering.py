@@ -28,6 +28,7 @@ from server._approvals.call_summary import summarize_call
 from server._approvals.stored_wording import is_exception, says_no_rule_exists
 from server._history.event_text import event_summary
 from server._permissions.approving import remaining_approvers, unconfirmed_signers
+from server._permissions.operators import available_operators
 from server._permissions.policy import refusal_of
 from server._permissions.viewer import Viewer
 from server.configuration.roles import OperatorVerb, verbs_of
@@ -80,6 +81,10 @@ class OperatorRequest:
     def can_sign_approvals(self) -> bool:
         """False after a login with a key file, if only the person's passkey may approve."""
         return self.session.passkey is not None or self.at.config.settings.operator[self.operator].key_approves
+
+    def people_who_may(self, verb: str) -> tuple[str, ...]:
+        """Return whom to ask for an `OperatorVerb`."""
+        return available_operators(self.at.config.settings, OperatorVerb(verb))
 
     def refusal(self, action: str, root: Command) -> str | None:
         """Return why the operator may not take this `Action` on the command, or None."""
@@ -143,7 +148,7 @@ _TEMPLATES.filters |= {
     "json": wording.format_json,
     "with_line_breaks": wording.with_line_breaks,
     "is_unpredicted": is_unpredicted,
-    "coded": wording.render_with_code,
+    "coded": times.render_warning,
     "restriction": wording.restriction_headline,
     "who": wording.display_name,
     "took": wording.format_short_duration,

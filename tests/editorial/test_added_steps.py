@@ -46,7 +46,7 @@ async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     assert "Steps to follow: indexnow, mastodon." in proposed["say_to_user"]
     page, terminal = await chain.screens(proposed)
     assert "Sent after the publication" in page
-    assert ">can be undone, except for what it sends<" in page
+    assert ">cannot be fully undone<" in page
     assert "Fair &amp; &lt;market&gt;<br>" in page
     assert "indexnow (indexnow.announce): Tell the search engines" in terminal
     assert f"| urls: {url}" in terminal

@@ -18,6 +18,7 @@ from execution.proposal import CommandView, NestedSagaView
 from execution.store._commands import registry
 from execution.store._commands.added_steps import load_listed_steps, replacing_runs
 from execution.store.connection import Connection
+from execution.text._phrases import join_phrases
 from execution.text._plurals import list_first, plural
 
 StatusOf = Callable[[str], CommandView]
@@ -270,9 +271,8 @@ def _warning(step: _Step) -> str:
     if is_on_its_way or step.outcome in (_VERIFIED, _ACCEPTED, _SENT_LATER):
         return ""
     why_manual = step.command.approval.why_manual or ""
-    return (
-        f"{step.command.message_parts.text(f'The step {step.name} ({step.command.command_id})')} {why_manual}".strip()
-    )
+    name = f"The step {step.name} ({step.command.command_id})"
+    return join_phrases((step.command.message_parts.text(name), why_manual))
 
 
 def _nested_view(step: _Step) -> NestedSagaView:

@@ -28,10 +28,11 @@ from execution.core._calls.refusals import REFUSALS
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 from execution.proposal import CommandView, StatusMessage
+from execution.text._phrases import with_agent_advice
 
-_CUT_OFF: Final = (
-    "A new text stops where a read cuts the stored one, so the rest would be lost. Unless the user wants that, "
-    "propose a change of only the passage that differs."
+_CUT_OFF: Final = with_agent_advice(
+    "A new text stops where a read cuts the stored one, so the rest would be lost.",
+    "Unless the user wants that, propose a change of only the passage that differs.",
 )
 ACCEPTED: Final = "was accepted by the server"
 _NOT_SHOWN_YET: Final = (
@@ -48,7 +49,7 @@ def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     warnings = [each.warning for each in previews]
     if any(each.is_cut_off for each in previews):
         warnings.append(_CUT_OFF)
-    return replace(view, warnings=(*map(str, filter(None, warnings)), *view.warnings))
+    return replace(view, warnings=(*filter(None, warnings), *view.warnings))
 
 
 def with_read_back(view: CommandView, saga: SagaState) -> CommandView:

@@ -14,6 +14,7 @@ from execution.proposal import CommandView
 from execution.store._commands import turns
 from execution.store._commands.registry import load_saga
 from execution.store.connection import Connection
+from execution.text._phrases import with_agent_advice
 from execution.views.messages import next_action, poll_after_s
 from execution.views.outages import describe_outage, outage_advice, outage_cause
 
@@ -25,9 +26,10 @@ _UNSETTLED = (
     "The earlier call {} was sent, and its outcome is not known yet. "
     "This call runs once Remit has found that out or has opened a review."
 )
-_PREVIEWED_AGAIN = (
+_PREVIEWED_AGAIN = with_agent_advice(
     "Another command changed the same values after the approval, so this one has a new preview, which needs a new "
-    "approval. It has written nothing yet. Do not propose it again."
+    "approval. It has written nothing yet.",
+    "Do not propose it again.",
 )
 
 

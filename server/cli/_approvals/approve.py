@@ -15,6 +15,7 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
+from execution.text._phrases import for_people
 from server.cli.help_text import with_sections
 from server.cli.options import (
     FullOption,
@@ -193,7 +194,9 @@ async def _preview_again(
         return True
     view = await find_status(at, command)
     if view.done:
-        raise CommandFailed("not_previewed", view.titled_message, f"Run `remit status {command}` for the cause.")
+        raise CommandFailed(
+            "not_previewed", for_people(view.titled_message), f"Run `remit status {command}` for the cause."
+        )
     said = f"The new preview is not ready yet. Check that Remit is running, then run `remit approve {command}`."
     Output(as_json).show({"command_id": view.command_id, "state": view.state}, text_line(said))
     return False

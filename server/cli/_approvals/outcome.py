@@ -11,6 +11,7 @@ from typing import Final
 from execution.core.states import Blocker, State
 from execution.proposal import CommandView
 from execution.store.errors import StoreError
+from execution.text._phrases import for_people
 from server.cli._work_undo import find_work_undo, render_result
 from server.cli.options import with_home
 from server.cli.output import Output, text_line
@@ -48,7 +49,7 @@ def _has_settled(view: CommandView) -> bool:
 
 
 def _show_outcome(at: Installation, view: CommandView, output: Output, home: Path | None) -> None:
-    said = with_home(f"{view.state}: {view.titled_message}", home)
+    said = with_home(f"{view.state}: {for_people(view.titled_message)}", home)
     if not view.done:
         advice = with_home(f"It has not ended yet. To follow it, run `remit watch {view.command_id}`.", home)
         output.show({}, text_line(said), text_line(advice))

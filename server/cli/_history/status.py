@@ -15,6 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
+from execution.text._phrases import for_people
 from execution.text.timestamps import format_timestamp
 from server._history.lookup import find_status, saga_of
 from server.cli._access.freeze import format_restrictions
@@ -88,7 +89,7 @@ def status(
             text_line(""),
             render_steps(view),
             *render_observations(observed),
-            text_line(f"\n{view.titled_message}", "bold"),
+            text_line(f"\n{for_people(view.titled_message)}", "bold"),
             *(text_line(text, "yellow") for text in _problem_and_warning_lines(view)),
             *([text_line(with_home(undo_advice, home))] if undo_advice else []),
             *format_restrictions(await _blocking_restrictions(at, view)),
@@ -377,7 +378,7 @@ def status_json(view: CommandView) -> dict[str, Any]:
 def describe_command(view: CommandView) -> str:
     """Describe the command's progress in a paragraph."""
     answers = view.answers
-    said = [view.titled_message]
+    said = [for_people(view.titled_message)]
     said += [f"Completed: {_step_list(view, answers.succeeded)}."] if answers.succeeded else []
     said += [
         f"Outcome unknown: {_step_list(view, answers.unknown)}. Remit checks the target system before any retry."
@@ -393,8 +394,8 @@ def describe_command(view: CommandView) -> str:
 
 def _problem_and_warning_lines(view: CommandView) -> list[str]:
     return [
-        *(f"Problem: {text}" for text in view.problems),
-        *(f"Warning: {text}" for text in view.warnings),
+        *(f"Problem: {for_people(text)}" for text in view.problems),
+        *(f"Warning: {for_people(text)}" for text in view.warnings),
         *map(str, view.messages),
     ]
 

@@ -21,6 +21,7 @@ from rich.console import Console, Group
 from rich.live import Live
 
 from _remit.error_codes import ErrorCode
+from execution.text._phrases import for_people
 from execution.text.invisible_chars import escape_invisible
 from server._history.lookup import find_status
 from server.cli._history.status import describe_wait, exit_code, render_steps
@@ -151,7 +152,7 @@ class _StatusLines:
         self._printed_s = 0.0
 
     def print_if_new(self, view: CommandView, now_s: float) -> None:
-        line = escape_invisible(f"{view.state}: {view.titled_message}")
+        line = escape_invisible(f"{view.state}: {for_people(view.titled_message)}")
         has_same_words = re.sub(r"[\d,.]", "", line) == re.sub(r"[\d,.]", "", self._line)
         if line == self._line or (has_same_words and now_s < self._printed_s + _PROGRESS_INTERVAL_S):
             return
@@ -224,7 +225,7 @@ def _print_ending(view: CommandView, code: int, *, as_json: bool, drawn: bool) -
         end = {"end": True, "command_id": view.command_id, "state": view.state, "done": view.done, "exit": code}
         print(json.dumps(end | {"say": view.say_to_user}), flush=True)
     elif not drawn:
-        print(escape_invisible(f"{view.state}: {view.titled_message}"), flush=True)
+        print(escape_invisible(f"{view.state}: {for_people(view.titled_message)}"), flush=True)
 
 
 def _render_live_view(view: CommandView, recent: deque[JournalEntry]) -> Group:
@@ -246,5 +247,5 @@ def _render_live_view(view: CommandView, recent: deque[JournalEntry]) -> Group:
         text_line(""),
         render_steps(view),
         *([text_line(""), render_table(["time", "step", "event", "by", "details"], events)] if events else []),
-        text_line(f"\n{view.titled_message}", "bold"),
+        text_line(f"\n{for_people(view.titled_message)}", "bold"),
     )

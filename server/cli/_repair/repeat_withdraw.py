@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from execution.text._phrases import for_people
 from server._history.lookup import find_status
 from server.cli._history.status import next_operator_step
 from server.cli.options import (
@@ -97,7 +98,7 @@ async def _show_accepted(at: Installation, accepted: AcceptedProposal, text: str
 async def _describe_duplicate(at: Installation, accepted: AcceptedProposal) -> str:
     """Describe the existing command and the next step."""
     view = await find_status(at, accepted.command_id)
-    said = f"Already requested: {view.command_id} is {view.state}. {view.say_to_user}"
+    said = f"Already requested: {view.command_id} is {view.state}. {for_people(view.say_to_user)}"
     if view.done and view.state != "SUCCESS":
         return f"{said} To try again, run `remit repeat {view.command_id}`."
     return said if view.done else f"{said} {next_operator_step(view)}"

@@ -9,7 +9,8 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.text._phrases import OffPage, StepName, Timestamp, join_phrases, parts_of
+from execution.text._phrases import OffPage, StepName, Timestamp, for_people, join_phrases, parts_of
+from server._approvals.stored_wording import reworded_for_people
 from server.console._layout import wording
 
 _TIMESTAMP: Final = re.compile(r"\b(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\]))")
@@ -32,7 +33,18 @@ def render_timestamp(text: str | None) -> Markup:
 
 def render_message(text: str) -> Markup:
     """Render one of Remit's messages by its parts. What is not marked may be a user's text, and stays as it is."""
-    return Markup().join(map(_render_part, parts_of(text)))
+    return Markup().join(map(_render_part, parts_of(for_people(text))))
+
+
+def render_warning(text: str) -> Markup:
+    """Like `render_message`, and show what the warning puts in backticks as code."""
+    return Markup().join(map(_render_part_with_code, parts_of(for_people(text))))
+
+
+def _render_part_with_code(part: str) -> Markup:
+    if isinstance(part, (OffPage, StepName, Timestamp)):
+        return _render_part(part)
+    return wording.render_with_code(reworded_for_people(part))
 
 
 def _render_part(part: str) -> Markup:

@@ -206,7 +206,7 @@ async def _post_findings(
     try:
         await check_search_fields(site, params, in_plan=True)
     except FieldRefused as refused:
-        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=refused.message),)
     live = await site.texts(post_id=params.post_id or "")
     if isinstance(live, CannotTell):
         return live

@@ -38,7 +38,9 @@ async def preview_categories(site: WordPress, params: PublishParams) -> Category
     try:
         await choose_primary(site.terms, params, post)
     except FieldRefused as refused:
-        return CategoryPreview(findings=(CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),))
+        return CategoryPreview(
+            findings=(CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=refused.message),)
+        )
     if isinstance(site.terms, ManagesCategories):
         slugs = require_read_result(await site.terms.category_slugs(post["categories"]))
         if any(f"/{slug}/" in post["url"] for slug in slugs.values()):

@@ -42,6 +42,7 @@ from execution.sagas.publishing.params import (
     resolved_site_fields,
     status_of,
 )
+from execution.text._phrases import with_agent_advice
 from execution.text.timestamps import parse_instant
 
 FIELD_REFUSED: Final = "field_refused"
@@ -74,7 +75,8 @@ class _FieldResolver:
         schema, post_type = require_read_result(await self.structure.schema()), self.params.post_type
         if schema is None or schema.post_type != post_type or not {"title", "content"} <= schema.fields:
             fix = "Ask the user to check its show_in_rest option, and its REST base in the site's post_types."
-            raise FieldRefused("post_type", f'The REST API has no type "{post_type}" with a title and content. {fix}')
+            problem = f'The REST API has no type "{post_type}" with a title and content.'
+            raise FieldRefused("post_type", with_agent_advice(problem, fix))
         for name in _OPTIONAL:
             given = self.proposed.get(name) or getattr(self.params, name, None)
             if given and _SCHEMA_NAMES.get(name, name) not in schema.fields:
@@ -90,7 +92,9 @@ class _FieldResolver:
 
     async def resolve_parent(self) -> SiteEntry | None:
         if self.params.post_type == "post":
-            raise FieldRefused("parent", 'Posts have no parent. Remove parent, or use post_type "page".')
+            raise FieldRefused(
+                "parent", with_agent_advice("Posts have no parent.", 'Remove parent, or use post_type "page".')
+            )
         reference, before = self.proposed["parent"].strip(), self.post.get("parent")
         page = None if reference.lower() in _TOP_LEVEL else await find_parent(self.structure, reference)
         if page is not None and self.post:
@@ -118,7 +122,10 @@ class _FieldResolver:
         elif local > latest:
             same_day = latest.astimezone(local.tzinfo).replace(microsecond=0)
             if same_day.date() != local.date() or "T12:00:00" not in text:
-                raise FieldRefused("date", "The date is in the future. To schedule the post, use publish_at instead.")
+                raise FieldRefused(
+                    "date",
+                    with_agent_advice("The date is in the future.", "To schedule the post, use publish_at instead."),
+                )
             local, text = same_day, same_day.isoformat()  # today's date, proposed before noon
         value = local.astimezone(UTC).replace(tzinfo=None).isoformat()
         self.put("date_gmt", value, text, f"{self.post.get('date_gmt')}Z")
@@ -160,7 +167,7 @@ async def _check_fields(ports: Ports, context: StepContext) -> Receipt | tuple[C
     try:
         return await _FieldResolver(site, site.structure, params, params.fields or {}, post).receipt(context)
     except FieldRefused as refused:
-        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=refused.message),)
 
 
 async def _check_all_fields(ports: Ports, context: StepContext) -> Receipt | tuple[CheckFinding, ...] | CannotTell:
@@ -174,7 +181,7 @@ async def _check_all_fields(ports: Ports, context: StepContext) -> Receipt | tup
     try:
         search = await record_target(site, params, await check_search_fields(site, params))
     except FieldRefused as refused:
-        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=refused.message),)
     data = resolved.data if isinstance(resolved, Receipt) else {"language": ""}
     return Receipt(resource_id="fields", data={**data, **search}) if search else resolved
 
@@ -188,7 +195,7 @@ async def custom_field_findings(site: WordPress, params: PublishParams) -> tuple
     try:
         await _FieldResolver(site, site.structure, params, proposed, post).check_schema()
     except FieldRefused as refused:
-        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+        return (CheckFinding(code=FIELD_REFUSED, where=refused.field, detail=refused.message),)
     return ()
 
 
@@ -200,9 +207,9 @@ async def check_draft_language(
     code = str(checked.data["language"]) if checked else ""
     if not code or structure is None or await has_language(structure, context.receipts[DRAFT].reference, code):
         return ()
-    detail = (
-        f'The site did not give the draft the language "{code}". Remove language, or ask the user to enable '
-        f'translations for the type "{params.post_type}" in Polylang.'
+    detail = with_agent_advice(
+        f'The site did not give the draft the language "{code}".',
+        f'Remove language, or ask the user to enable translations for the type "{params.post_type}" in Polylang.',
     )
     return (CheckFinding(code=FIELD_REFUSED, where="language", detail=detail),)
 

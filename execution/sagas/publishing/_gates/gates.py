@@ -58,6 +58,7 @@ from execution.sagas.publishing.params import (
     resolved_site_fields,
     status_of,
 )
+from execution.text._phrases import with_agent_advice
 
 VALIDATE: Final = "VALIDATE_PUBLICATION"
 APPROVAL: Final = "HUMAN_APPROVAL"
@@ -170,7 +171,8 @@ async def _check_slug_and_version(
         return taken
     if taken:
         option = "" if params.post_id else f", or set take_over=true to take over and replace that {params.post_type}"
-        detail = f'The slug "{params.slug}" belongs to another {params.post_type}. Use a different slug{option}.'
+        problem = f'The slug "{params.slug}" belongs to another {params.post_type}.'
+        detail = with_agent_advice(problem, f"Use a different slug{option}.")
         return (CheckFinding(code=ErrorCode.SLUG_TAKEN, where="slug", detail=detail),)
     if params.post_id is None or params.edit is not None:
         return ()
@@ -203,9 +205,10 @@ async def _check_url_is_free(
         return taken or ()
     detail = f'Other content is already published at {url}. Choose a slug other than "{params.slug}".'
     if params.post_type == "post" and context.params["post_id"] is None:
-        detail = (
-            f'A page is already published at {url}. Choose a slug other than "{params.slug}", or take over that page '
-            'with post_type "page" and take_over true.'
+        detail = with_agent_advice(
+            f"A page is already published at {url}.",
+            f'Choose a slug other than "{params.slug}", or take over that page with post_type "page" and '
+            "take_over true.",
         )
     return (CheckFinding(code=ErrorCode.SLUG_TAKEN, where="slug", detail=detail),)
 

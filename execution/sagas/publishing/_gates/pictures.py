@@ -33,6 +33,7 @@ from execution.sagas.publishing._site.target import resolved_params, site_of
 from execution.sagas.publishing._steps.image_uploads import library_of
 from execution.sagas.publishing.params import DRAFT, PublishMode
 from execution.text._images import INLINE_IMAGES_MAX, image_type
+from execution.text._phrases import with_agent_advice
 from execution.text._picture_advice import UPLOAD_PATH
 from execution.text.notices import quote_excerpt
 
@@ -144,9 +145,10 @@ async def _store_image(ports: Ports, context: StepContext, content: bytes) -> di
 
 
 def _unavailable_findings(picture: Picture, reason: str) -> tuple[CheckFinding, ...]:
-    detail = (
-        f"The image {quote_excerpt(picture.source)} cannot be used: {reason}. Choose one from the media library, "
-        f"POST the file to {UPLOAD_PATH} with your token, or ask the user to upload it on the console's Pictures page."
+    detail = with_agent_advice(
+        f"The image {quote_excerpt(picture.source)} cannot be used: {reason}.",
+        f"Choose one from the media library, POST the file to {UPLOAD_PATH} with your token, or ask the user to "
+        "upload it on the console's Pictures page.",
     )
     return (
         CheckFinding(

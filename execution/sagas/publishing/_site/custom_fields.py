@@ -18,6 +18,7 @@ from execution.sagas.publishing._site.acf_values import (
     refusal,
 )
 from execution.sagas.publishing._site.field_lookup import FieldRefused, custom_values, require_read_result
+from execution.text._phrases import with_agent_advice
 from execution.text._plurals import list_first
 
 TERMS_MAX: Final = 30
@@ -56,7 +57,8 @@ class CustomFields:
         if name is None or key in self.schema.custom_fields:
             return self._shown_as_json(*custom_values(self.schema, {key: value}).popitem())
         if self.post and (name not in self.post or (self.guardable and name not in self.guardable)):
-            raise FieldRefused("custom_fields", f'This post has no field "{key}". Read the post again, or remove it.')
+            detail = with_agent_advice(f'This post has no field "{key}".', "Read the post again, or remove it.")
+            raise FieldRefused("custom_fields", detail)
         if name.startswith(TERMS):
             return await self._resolve_terms(key, value)
         if self.post:
@@ -106,4 +108,5 @@ def _term_id(taxonomy: str, match: TermMatch) -> int:
             "custom_fields", f'Several terms of "{taxonomy}" match "{match.name}". Use one of: {choices}.'
         )
     fix = "Ask the user to create it in WordPress" + (f", or use one of: {choices}" if choices else "")
-    raise FieldRefused("custom_fields", f'The taxonomy "{taxonomy}" has no term "{match.name}". {fix}.')
+    problem = f'The taxonomy "{taxonomy}" has no term "{match.name}".'
+    raise FieldRefused("custom_fields", with_agent_advice(problem, f"{fix}."))

@@ -13,6 +13,7 @@ from execution.core._host_obstacles import USERS_BLOCKED
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.ports._post_fields import META
 from execution.ports._site_structure import PostSchema, SiteEntry, SiteStructure
+from execution.text._phrases import with_agent_advice
 
 T = TypeVar("T")
 CANDIDATES_SHOWN_MAX: Final = 5
@@ -25,6 +26,7 @@ class FieldRefused(Exception):
     def __init__(self, field: str, message: str) -> None:
         super().__init__(message)
         self.field = field
+        self.message = message
 
 
 def require_read_result(found: T | CannotTell) -> T:
@@ -46,10 +48,11 @@ async def find_author(site: SiteStructure, reference: str) -> SiteEntry:
     if len(found) != 1:
         problem = "Several authors match" if found else "No author is named"
         fix = 'List them with query_command_status (read "authors") and send a full name or an ID.'
-        raise FieldRefused("author", f'{problem} "{reference}". {fix}')
+        raise FieldRefused("author", with_agent_advice(f'{problem} "{reference}".', fix))
     if not require_read_result(await site.may_assign(found[0].entry_id)):
         fix = "Remove author, or ask the user to give the account the Editor role."
-        raise FieldRefused("author", f"Remit's WordPress account can publish only under its own name. {fix}")
+        problem = "Remit's WordPress account can publish only under its own name."
+        raise FieldRefused("author", with_agent_advice(problem, fix))
     return found[0]
 
 
@@ -96,8 +99,8 @@ def custom_values(schema: PostSchema, proposed: Mapping[str, Any]) -> dict[str, 
                 'Remove it, or ask the user to register it with show_in_rest ("Show in REST API" in ACF). '
                 'query_command_status lists the fields (read "fields").'
             )
-            message = f'The REST API has no custom field "{key}" for the type "{schema.post_type}". {fix}'
-            raise FieldRefused("custom_fields", message)
+            message = f'The REST API has no custom field "{key}" for the type "{schema.post_type}".'
+            raise FieldRefused("custom_fields", with_agent_advice(message, fix))
         try:
             values[META + key] = convert_to_json_type(value, schema.custom_fields[key])
         except (ValueError, OverflowError, RecursionError):

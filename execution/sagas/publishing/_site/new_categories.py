@@ -17,6 +17,7 @@ from execution.ports.wordpress import Article, Rendering
 from execution.sagas.publishing._site.field_lookup import require_read_result
 from execution.sagas.publishing._site.primary_category import listed_primary
 from execution.sagas.publishing.params import PublishParams
+from execution.text._phrases import with_agent_advice
 
 NEW_CATEGORIES_MAX: Final = 5
 """Each needs a connection of its own, and a host allows few."""
@@ -39,10 +40,9 @@ async def categories_to_create(terms: SiteTerms, params: PublishParams, missing:
     if not missing:
         return []
     if not isinstance(terms, ManagesCategories) or not require_read_result(await terms.may_create_categories()):
-        raise CategoryRefused(
-            f'Category "{missing[0]}" does not exist, and Remit\'s WordPress account may not create categories. '
-            "Remove it, or ask the user to give the account the Editor role."
-        )
+        problem = f'Category "{missing[0]}" does not exist, and Remit\'s WordPress account may not create categories.'
+        fix = "Remove it, or ask the user to give the account the Editor role."
+        raise CategoryRefused(with_agent_advice(problem, fix))
     primary = listed_primary(params)
     found: dict[str, NewCategory] = {}
     for name in missing:

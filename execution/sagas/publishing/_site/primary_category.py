@@ -10,10 +10,11 @@ from execution.ports._categories import PRIMARY_CATEGORY, ManagesCategories, nam
 from execution.ports.terms import SiteTerms
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing.params import PublishParams
+from execution.text._phrases import with_agent_advice
 
-_NEEDS_PLUGIN: Final = (
-    "Choosing primary_category needs the current version of Remit's WordPress plugin. Remove primary_category, or ask "
-    "the user to run `remit init --wordpress URL` and upload wordpress/remit.zip."
+_NEEDS_PLUGIN: Final = with_agent_advice(
+    "Choosing primary_category needs the current version of Remit's WordPress plugin.",
+    "Remove primary_category, or ask the user to run `remit init --wordpress URL` and upload wordpress/remit.zip.",
 )
 _CHOSEN_ELSEWHERE: Final = (
     'On this site, the plugin or theme "{}" chooses the category in a post\'s URL, and Remit cannot change its '
@@ -68,7 +69,10 @@ async def _check_support(terms: ManagesCategories, params: PublishParams) -> Non
     if support.chosen_by:
         raise FieldRefused(PRIMARY_CATEGORY, _CHOSEN_ELSEWHERE.format(support.chosen_by))
     if not _is_guarded(params):
-        raise FieldRefused(PRIMARY_CATEGORY, "The read of this post has no primary_category. Read the post again.")
+        raise FieldRefused(
+            PRIMARY_CATEGORY,
+            with_agent_advice("The read of this post has no primary_category.", "Read the post again."),
+        )
 
 
 def _is_guarded(params: PublishParams) -> bool:

@@ -22,6 +22,7 @@ from execution.sagas.publishing._site.take_over import has_path
 from execution.sagas.publishing.params import CHECK_FIELDS, DRAFT, PublishMode, PublishParams
 from execution.sagas.publishing.params import FIND_POST as FIND_POST
 from execution.text._article_advice import NOT_A_DRAFT
+from execution.text._phrases import with_agent_advice
 
 PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
 NEW_POST: Final = frozenset({PublishMode.FIRST, PublishMode.RECREATE})
@@ -90,9 +91,9 @@ async def _find_target_post(ports: Ports, context: StepContext) -> Receipt | tup
         other = await _find_by_slug(site, params) if params.take_over else ()
         return Receipt(resource_id=params.post_id, data={"status": "gone"}) if isinstance(other, tuple) else other
     if params.only_if_deleted:
-        detail = (
-            f"Version {params.version} was already published and its {params.post_type} still exists in WordPress. "
-            f"To change it, propose version {params.version + 1}."
+        detail = with_agent_advice(
+            f"Version {params.version} was already published and its {params.post_type} still exists in WordPress.",
+            f"To change it, propose version {params.version + 1}.",
         )
         return (CheckFinding(code=ErrorCode.STILL_PUBLISHED, where="repeat_of", detail=detail),)
     return await _check_planned_post(site, params, params.post_id) if params.shared else ()
@@ -130,7 +131,9 @@ def _status_findings(params: PublishParams, post: Receipt) -> tuple[CheckFinding
     if params.status == "draft" and post.data.get("status") not in ("draft", "pending"):
         return (CheckFinding(code="not_a_draft", where="status", detail=NOT_A_DRAFT),)
     if post.data.get("status") == "future" and not params.status and params.notify:
-        detail = 'The post is scheduled. Remove notify, or set status "publish" to publish it now.'
+        detail = with_agent_advice(
+            "The post is scheduled.", 'Remove notify, or set status "publish" to publish it now.'
+        )
         return (CheckFinding(code="post_scheduled", where="notify", detail=detail),)
     return ()
 
@@ -141,9 +144,9 @@ async def _find_by_slug(site: WordPress, params: PublishParams) -> Receipt | tup
         return holder
     if isinstance(holder, Present):
         return await _choose_page(site, params, holder.receipt) if params.shared else holder.receipt
-    detail = (
-        f'No {params.post_type} on site "{params.site}" has the slug "{params.slug}". Correct slug or post_type, '
-        f"or leave out take_over to publish a new {params.post_type}."
+    detail = with_agent_advice(
+        f'No {params.post_type} on site "{params.site}" has the slug "{params.slug}".',
+        f"Correct slug or post_type, or leave out take_over to publish a new {params.post_type}.",
     )
     return (CheckFinding(code="nothing_to_take_over", where="slug", detail=detail),)
 

@@ -53,6 +53,7 @@ from execution.sagas.publishing.params import (
     article_of,
     new_tags,
 )
+from execution.text._phrases import with_agent_advice
 
 CANDIDATES_SHOWN_MAX: Final = 5
 EXISTING_CHARS_MAX: Final = 240
@@ -104,8 +105,9 @@ def _category_finding(match: TermMatch, site: str) -> CheckFinding:
         detail = f'Site "{site}" has several categories named "{match.name}". Use {paths}.'
         return CheckFinding(code="ambiguous_category", where="categories", detail=detail)
     fix = "Remove it from categories, or ask the user to create it or to set the site's create_categories."
-    detail = f'Category "{match.name}" does not exist on site "{site}". {fix}'
-    return CheckFinding(code="unknown_category", where="categories", detail=detail + _list_existing_categories(match))
+    problem = f'Category "{match.name}" does not exist on site "{site}".'
+    detail = with_agent_advice(problem, fix + _list_existing_categories(match))
+    return CheckFinding(code="unknown_category", where="categories", detail=detail)
 
 
 def _list_existing_categories(match: TermMatch) -> str:

@@ -30,6 +30,7 @@ from execution.sagas.publishing.params import ATTACH_TAGS, DRAFT, PublishMode, P
 from execution.store._commands import registry
 from execution.store._objects.undone import undone_by, undos_of
 from execution.store.connection import Connection
+from execution.text._phrases import with_agent_advice
 
 _NO_ROLLBACK: Final = "A plan does not roll back an edit that publishes a post. You can undo it afterwards."
 
@@ -43,7 +44,7 @@ class ArticleUndo:
         if not params.get("edit") or "status" in params["named"]:
             if DRAFT not in results:  # a plan judges its calls before they have drafts
                 return UndoOutlook(kind="final", note=_NO_ROLLBACK)
-            return UndoOutlook(kind="undoable", note="An undo cannot recall notifications, or copies in feeds.")
+            return UndoOutlook(kind="undoable", note="Notifications and copies in feeds stay after an undo.")
         if CUSTOMIZED in params.get("warnings", ()):
             return UndoOutlook(kind="undoable", note="The text is restored in the copy of the theme's version.")
         if params.get("create_categories"):
@@ -93,7 +94,7 @@ def _require_applied(original: SagaState) -> None:
 
 def _obstacle(params: Mapping[str, Any]) -> str:
     if params.get(UNDOES):
-        return "An undo cannot be undone. Propose the change again."
+        return with_agent_advice("An undo cannot be undone.", "Propose the change again.")
     if params["mode"] == PublishMode.FIRST and params.get("status") == "draft":
         return "It only saves a new draft, which readers cannot see. Delete that in WordPress if it is not needed."
     return " ".join((params.get("edit") or {}).get(FINAL, ()))

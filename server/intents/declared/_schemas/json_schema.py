@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from capabilities.strict_json import canonical
+from execution.text._phrases import ForAgent, join_phrases
 from server.intents.declared.schema import InvalidDeclaration, require
 
 MESSAGE_CHARS_MAX: Final = 400
@@ -73,7 +74,8 @@ class JsonSchema:
         path = ".".join(str(part)[:64] for part in error.absolute_path)
         message = error.message.replace(repr(error.instance), "the value", error.validator != "required")
         advice = _DO_NOT_INVENT if advise and error.validator == "required" else ""
-        raise ValueError(f"{path and f'`{path}`: '}{message[:MESSAGE_CHARS_MAX]}{advice}")
+        problem = f"{path and f'`{path}`: '}{message[:MESSAGE_CHARS_MAX]}"
+        raise ValueError(join_phrases((problem, ForAgent(advice)), ""))
 
     def nested_at(self, pointer: str) -> dict[str, Any]:
         """Return a copy for use at that JSON pointer of another schema, with its local references adjusted."""

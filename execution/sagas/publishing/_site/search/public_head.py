@@ -16,6 +16,7 @@ from execution.sagas.publishing._site.field_lookup import FieldRefused, require_
 from execution.sagas.publishing._site.search.foreign_tags import foreign_values
 from execution.sagas.publishing.params import PublishParams
 from execution.text._page_head import PageHead, parse_head
+from execution.text._phrases import with_agent_advice
 from execution.text.notices import quote_excerpt
 
 UPDATE_PLUGIN: Final = (
@@ -65,13 +66,13 @@ async def refuse_foreign_values(
         if name in head.foreign and value != head.foreign[name]:
             printed = "noindex" if name == INDEX else quote_excerpt(head.foreign[name])
             problem = f"The page prints {printed}, which comes from a plugin or theme whose fields Remit cannot change."
-            raise FieldRefused(name, f"{problem} Leave out {name}. {advice}")
+            raise FieldRefused(name, with_agent_advice(problem, f"Leave out {name}. {advice}"))
     # Beside such a plugin, Remit's description would cover an editor's.
     if head.tags is None and settings.seo_plugin == OTHER_SEO_PLUGIN and settings.stored.get(DESCRIPTION) == "":
         problem = (
             "Remit can read neither the SEO plugin's fields nor a public page, so the post may have a description."
         )
-        raise FieldRefused(DESCRIPTION, f"{problem} Leave out {DESCRIPTION}. {advice}")
+        raise FieldRefused(DESCRIPTION, with_agent_advice(problem, f"Leave out {DESCRIPTION}. {advice}"))
 
 
 def _has_default_title(head: PublicHead, settings: SearchSettings) -> bool:

@@ -29,6 +29,7 @@ from execution.ports._search import (
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing._site.search.public_head import UPDATE_PLUGIN, refuse_foreign_values
 from execution.sagas.publishing.params import PublishParams, proposed_seo
+from execution.text._phrases import with_agent_advice
 from execution.text.notices import quote_excerpt
 
 _INSTALL: Final = (
@@ -78,9 +79,11 @@ async def check_search_fields(site: WordPress, params: PublishParams, *, in_plan
     values = planned_values(params)
     if missing := [name for name in values if name not in settings.stored and _must_be_stored(name, params, in_plan)]:
         problem = f"This site does not let Remit change {', '.join(missing)} of a {params.post_type}."
-        raise FieldRefused(missing[0], f"{problem} {advice_for_missing_field(settings)}")
+        raise FieldRefused(missing[0], with_agent_advice(problem, advice_for_missing_field(settings)))
     if params.edit and not _needed_in_read(params, settings) <= params.edit["stamps"].keys():
-        raise FieldRefused("base_version", "The post was read without its `seo` fields. Read it again.")
+        raise FieldRefused(
+            "base_version", with_agent_advice("The post was read without its `seo` fields.", "Read it again.")
+        )
     restricted = [name for name in (CANONICAL, INDEX) if name in values]
     if restricted and isinstance(site, ShowsSearch) and not require_read_result(await site.search.may_set_indexing()):
         raise FieldRefused(restricted[0], f"Changing {restricted[0]} needs a WordPress account with the Editor role.")
@@ -106,10 +109,10 @@ def _needed_in_read(params: PublishParams, settings: SearchSettings) -> set[str]
 def _check_limits_of_plugin(values: Mapping[str, Any], params: PublishParams, settings: SearchSettings) -> None:
     if values.get(INDEX) is True and not settings.default_index and not settings.can_force_index:
         problem = f"The SEO plugin gives every {params.post_type} noindex, and lets no single one override that."
-        raise FieldRefused(INDEX, f"{problem} The user can change it in the plugin's settings.")
+        raise FieldRefused(INDEX, with_agent_advice(problem, "The user can change it in the plugin's settings."))
     if params.undoes and values.get(DESCRIPTION) == "" and settings.covered_description:
         problem = f"The undo would erase {quote_excerpt(settings.covered_description)}, which the SEO plugin stores."
-        raise FieldRefused(DESCRIPTION, f"{problem} Propose an edit with that description instead.")
+        raise FieldRefused(DESCRIPTION, with_agent_advice(problem, "Propose an edit with that description instead."))
     if settings.seo_plugin != AIOSEO or params.undoes:
         return
     for name in (TITLE, DESCRIPTION):
