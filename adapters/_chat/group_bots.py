@@ -25,6 +25,15 @@ _CONTROL_CHARS: Final = re.compile(r"[\x00-\x08\x0b-\x1f]")
 _TRUNCATED: Final = "\n(truncated)"
 _BUSY: Final = -1
 _BUSY_WAIT_S: Final = 10.0
+_REFUSED: Final = "message_refused"
+_CODES_BY_WORDING: Final = {
+    ErrorCode.RATE_LIMITED: re.compile(
+        r"too many (request|message)|too (fast|frequent)|(freq|concurren|rate)\w* (out of )?limit|限流|太快|频繁|频率",
+        re.IGNORECASE,
+    ),
+    ErrorCode.NOT_AUTHENTICATED: re.compile(r"token (is|does) not exist|invalid (access.)?token", re.IGNORECASE),
+}
+"""The services return numbers that they do not document, and Feishu uses 9499 for unrelated errors."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +48,7 @@ class GroupBot:
     """A subclass has one service's limits and error numbers."""
 
     number_field = "errcode"
+    message_field = "errmsg"
     text_bytes_max = 8_000  # Feishu limits a request to 20 KB, and JSON can double a text
     rate_limit_wait_s = 60.0
     has_signature = True
@@ -57,7 +67,8 @@ class GroupBot:
     def classify(self, reply: Reply, event_id: str) -> WriteOutcome:
         """The service's own message is not kept, because it can quote the URL's token."""
         number = self._result_number(reply)
-        if reply.status != 200 and number not in self.errors:
+        code = self._error_code(reply, number) if number else None
+        if reply.status != 200 and code is None:
             return classify_undocumented(reply)
         if number is None:
             return Lost(code="no_acknowledgement")
@@ -65,12 +76,19 @@ class GroupBot:
             return Landed(receipt=Receipt(resource_id=event_id))
         if number == _BUSY:  # this does not prove that nothing was posted, so only an alert is sent again
             return Lost(code="no_acknowledgement", retry_after_s=_BUSY_WAIT_S)
-        if number not in self.errors:
+        if code is None:
             return Refused(failure=FailureClass.PERMANENT, code=f"chat_error_{abs(number)}")
-        code = self.errors[number]
         if code == ErrorCode.RATE_LIMITED:
             return Refused(failure=FailureClass.TRANSIENT, code=code, retry_after_s=self.rate_limit_wait_s)
         return Refused(failure=FailureClass.PERMANENT, code=code)
+
+    def _error_code(self, reply: Reply, number: int) -> str | None:
+        """Return the code for an error's number, or for its wording if the number does not tell the cause."""
+        listed = self.errors.get(number)
+        if listed not in (None, _REFUSED) or reply.status >= 500:
+            return listed
+        message = str(parse_object(reply.body).get(self.message_field))
+        return next((code for code, wording in _CODES_BY_WORDING.items() if wording.search(message)), listed)
 
     def _result_number(self, reply: Reply) -> int | None:
         try:
@@ -98,8 +116,9 @@ class GroupBot:
 
 class _Feishu(GroupBot):
     number_field = "code"
+    message_field = "msg"
     errors: ClassVar[Mapping[int, str]] = {
-        9499: "message_refused",
+        9499: _REFUSED,
         11232: ErrorCode.RATE_LIMITED,
         19021: ErrorCode.NOT_AUTHENTICATED,  # the signature
         19022: ErrorCode.NOT_AUTHENTICATED,  # the IP allowlist
@@ -117,12 +136,15 @@ class _Feishu(GroupBot):
 class _DingTalk(GroupBot):
     rate_limit_wait_s = 600.0  # it blocks a bot for ten minutes
     errors: ClassVar[Mapping[int, str]] = {
+        130101: ErrorCode.RATE_LIMITED,
+        300005: ErrorCode.NOT_AUTHENTICATED,  # the token
         310000: ErrorCode.NOT_AUTHENTICATED,  # the signature, the IP allowlist or the keywords
         400013: "receiver_gone",
         400101: ErrorCode.NOT_AUTHENTICATED,
         400102: "receiver_gone",
         400106: "receiver_gone",
         410100: ErrorCode.RATE_LIMITED,
+        660026: ErrorCode.RATE_LIMITED,
     }
 
     def sign(self, path: str, secret: str, now_s: int) -> Signature:
@@ -135,7 +157,11 @@ class _DingTalk(GroupBot):
 class _WeCom(GroupBot):
     text_bytes_max = 2_048
     has_signature = False
-    errors: ClassVar[Mapping[int, str]] = {45009: ErrorCode.RATE_LIMITED, 93000: ErrorCode.NOT_AUTHENTICATED}
+    errors: ClassVar[Mapping[int, str]] = {
+        45009: ErrorCode.RATE_LIMITED,
+        45033: ErrorCode.RATE_LIMITED,  # too many requests at once
+        93000: ErrorCode.NOT_AUTHENTICATED,
+    }
 
 
 GROUP_BOTS: Final[Mapping[str, GroupBot]] = {"feishu": _Feishu(), "dingtalk": _DingTalk(), "wecom": _WeCom()}

@@ -92,3 +92,26 @@ async def test_an_agents_message_arrives_whole_or_is_refused_first(desk, bot):
         assert done["state"] == "SUCCESS", done
         assert code_of(await propose(agent, "webhook", event_id="long", text="茶" * 3300)) == "message_too_long"
     assert (len(bot.posted), bot.mentioned, stored_outside_secrets(desk, TOKEN)) == (1, [], [])
+
+
+@pytest.mark.parametrize(
+    ("service", "status", "number", "message", "code"),
+    [
+        (Feishu, 200, 9499, "too many request", "rate_limited"),
+        (Feishu, 400, 9499, "too many request", "rate_limited"),
+        (Feishu, 400, 9499, "Bad Request", "message_refused"),
+        (DingTalk, 200, 130101, "send too fast, exceed 20 times per minute", "rate_limited"),
+        (DingTalk, 200, 660026, "sending too many messages per minute", "rate_limited"),
+        (DingTalk, 200, 300005, "token is not exist", "not_authenticated"),
+        (DingTalk, 200, 300001, "token is not exist", "not_authenticated"),
+        (WeCom, 200, 45033, "api concurrent out of limit", "rate_limited"),
+        (WeCom, 200, 12345, "发送太频繁", "rate_limited"),
+        (WeCom, 200, 12345, "too many mentions", "chat_error_12345"),
+    ],
+)
+async def test_a_rate_limit_is_retried_whatever_its_number(service, status, number, message, code):
+    with service() as bot:
+        bot.fail_next(status, dict(zip(bot.fields, (number, message), strict=True)))
+        async with endpoint_of(bot) as endpoint:
+            refused = await send_unjournaled(endpoint.send(alert()))
+    assert (refused.code, refused.failure is FailureClass.TRANSIENT) == (code, code == "rate_limited")
