@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from adapters.github._changes import PullRequestDetails, RepositoryChanges
 from adapters.github._merge_conditions import CommitChecks, MergeRules
 from execution.api._previews.compare import own_result
@@ -20,6 +21,8 @@ MERGE_STATE: Final = "merge_state"
 _NAMES_MAX: Final = 10
 _NAME_CHARS_MAX: Final = 60
 _UNREADABLE: Final = "unreadable checks"
+_OTHER_APPS: Final = "unread checks of other apps"
+_HOW_TO_READ_ALL: Final = "A classic token with the repo scope reads all checks, and so can a GitHub App's token."
 _MERGEABLE_STATES: Final = ("clean", "unstable", "has_hooks")
 _STATE_WARNINGS: Final = {
     "blocked": "A rule of the base branch blocks the merge for now, such as a required review or check.",
@@ -47,6 +50,8 @@ async def read_merge_state(ctx: Context[Any, RepositoryChanges]) -> Result | Can
     risks = [f"failed {name}" for name in checks.failed]
     if checks.errors:
         risks.append(_UNREADABLE)
+    if checks.lacks_other_apps:
+        risks.append(_OTHER_APPS)
     return own_result(ctx, with_risks(preview, risks).stored())
 
 
@@ -69,7 +74,11 @@ def _warnings(pull: PullRequestDetails, rules: MergeRules, checks: CommitChecks)
     unfinished = set(checks.pending)
     if checks.errors:
         yield f"Remit could not read all checks ({checks.errors[0].code}). Look at them on GitHub."
-    else:
+    if checks.lacks_other_apps:
+        yield "This token reads workflow runs, but the checks of other apps stay unread. Look at them on GitHub."
+    if checks.lacks_other_apps or any(error.code == ErrorCode.NOT_PERMITTED for error in checks.errors):
+        yield _HOW_TO_READ_ALL
+    elif not checks.errors:
         unfinished |= rules.required_checks.difference(checks.passed, checks.failed)
     if unfinished:
         yield f"Checks have not finished: {_names(unfinished)}. Remit does not wait for them."
@@ -84,7 +93,7 @@ def _warnings(pull: PullRequestDetails, rules: MergeRules, checks: CommitChecks)
 def _count_checks(checks: CommitChecks) -> str:
     groups = {"failed": checks.failed, "pending": checks.pending, "passed": checks.passed}
     parts = [f"{len(names)} {result}" for result, names in groups.items() if names]
-    if checks.errors:
+    if checks.errors or checks.lacks_other_apps:
         parts.append("not all could be read")
     return ", ".join(parts) or "none"
 

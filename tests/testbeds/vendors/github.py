@@ -1,7 +1,7 @@
 """Adds checks, rules and conflicts to the GitHub emulator, which gets all other requests.
 
 Sources in GitHub's REST reference: "Get a pull request" for `mergeable`, and "Get rules for a branch" with its
-`allowed_merge_methods`. The response for a modified base branch is quoted in
+`allowed_merge_methods`, and "List workflow runs for a repository". The response for a modified base branch is quoted in
 github.com/microsoft/winget-pkgs/pull/437130. The other fields and messages were not checked against the reference.
 """
 
@@ -14,7 +14,10 @@ METHOD_SETTINGS = {"merge": "allow_merge_commit", "squash": "allow_squash_merge"
 
 
 class GitHubWithChecks(Vendor):
-    """`runs` and `statuses` have each check's result by name. `check_errors` are the statuses of the next reads."""
+    """`runs` and `statuses` have each check's result by name. `check_errors` are the statuses of the next reads.
+
+    `workflow_errors` is the same for the runs that `run_workflow` adds.
+    """
 
     def __init__(self, client: httpx.Client):
         super().__init__()
@@ -25,11 +28,26 @@ class GitHubWithChecks(Vendor):
         self.runs = {}
         self.statuses = {}
         self.check_errors = []
+        self.workflow_runs = []
+        self.workflow_errors = []
+        self.other_runs = []
         self.rules = []
         self.protected_by = []
         self.methods = set(METHOD_SETTINGS)
         self.mergeable = True
         self.state = "clean"
+
+    def run_workflow(self, workflow, event, conclusion, *jobs):
+        """Add a run of GitHub Actions, with a check suite of its own. A job is a name and a conclusion."""
+        number = len(self.workflow_runs) + 1
+        run = {"id": number, "workflow_id": sum(workflow.encode()), "event": event, "check_suite_id": 500 + number}
+        self.workflow_runs.insert(0, self._run(workflow, conclusion) | run)
+        for name, result in jobs:
+            self.run_check("github-actions", name, result, suite=run["check_suite_id"])
+
+    def run_check(self, app, name, conclusion, suite=1):
+        run = {"id": len(self.other_runs) + 1, "app": {"id": sum(app.encode()), "slug": app}}
+        self.other_runs.insert(0, self._run(name, conclusion) | run | {"check_suite": {"id": suite}})
 
     def respond(self, request):
         added = {}
@@ -37,7 +55,12 @@ class GitHubWithChecks(Vendor):
             case ["commits", _, "check-runs"] if self.check_errors:
                 return self.check_errors.pop(), {"message": "Resource not accessible by personal access token"}
             case ["commits", _, "check-runs"]:
-                return self._page(request, "check_runs", [self._run(*each) for each in self.runs.items()])
+                rows = [self._run(*each) for each in self.runs.items()]
+                return self._page(request, "check_runs", rows + self.other_runs)
+            case ["actions", "runs"] if self.workflow_errors:
+                return self.workflow_errors.pop(), {"message": "Resource not accessible by personal access token"}
+            case ["actions", "runs"] if request.query.get("head_sha"):
+                return self._page(request, "workflow_runs", self.workflow_runs)
             case ["commits", _, "status"]:
                 rows = [{"context": name, "state": state} for name, state in self.statuses.items()]
                 return self._page(request, "statuses", rows)

@@ -323,7 +323,10 @@ async def test_merge_state_is_shown_and_may_improve(desk, repository, github):
     cases = [
         ({"runs": passed | {"lint": "timed_out"}, "statuses": {"ci": "error"}}, ["120 passed", "failed: ci, lint"]),
         ({"runs": {"unit": None}, "mergeable": None}, ["not finished: unit", "not yet worked out"]),
-        ({"check_errors": [403] * 9, "state": "blocked"}, ["could not read all", "blocks the merge"]),
+        (
+            {"check_errors": [403] * 9, "workflow_errors": [403] * 9, "state": "blocked"},
+            ["could not read all", "classic token", "blocks the merge"],
+        ),
     ]
     async with serving(desk) as agent:
         for state, parts in cases:
@@ -335,6 +338,51 @@ async def test_merge_state_is_shown_and_may_improve(desk, repository, github):
             github.reset()
             assert (await approved(agent, waiting))["state"] == "SUCCESS"
     assert len(github.writes) == len(cases)
+
+
+async def test_merge_state_ignores_a_run_that_was_superseded(desk, repository, github):
+    github.protected_by = ["unit", "scan"]
+    github.state = "blocked"  # by a missing review
+    for conclusion in ("failure", "cancelled", "success"):
+        github.run_workflow("CI", "pull_request", conclusion, ("unit", conclusion))
+        github.run_check("scanner", "scan", conclusion)
+    async with serving(desk) as agent:
+        waiting = await propose(agent, "github_merge", number=new_pull(repository))
+        assert waiting["state"] == "AWAITING_APPROVAL", waiting
+        shown = await page(desk, waiting)
+    assert ("2 passed" in shown, "failed" in shown) == (True, False), shown
+
+
+async def test_merge_state_keeps_a_failure_that_no_equal_run_replaced(desk, repository, github):
+    jobs = ("event", "workflow", "app", "newest")
+    github.run_workflow("CI", "push", "success", ("newest", "success"))
+    github.run_workflow("CI", "push", "failure", *((name, "failure") for name in jobs))
+    github.run_workflow("CI", "pull_request", "success", ("event", "success"))
+    github.run_workflow("Nightly", "push", "failure", ("workflow", "success"), ("twin", "failure"), ("twin", "success"))
+    github.run_check("scanner", "app", "success")
+    async with serving(desk) as agent:
+        for errors in ([], [403] * 9):
+            github.workflow_errors = errors
+            shown = await page(desk, await propose(agent, "github_merge", number=new_pull(repository)))
+            assert "failed: app, event, newest, twin, workflow." in shown, shown
+
+
+async def test_merge_state_comes_from_workflow_runs_if_the_token_cannot_read_checks(desk, repository, github):
+    github.check_errors = [403] * 99
+    github.run_workflow("CI", "pull_request", "cancelled")
+    github.run_workflow("CI", "pull_request", "success")
+    github.run_workflow("Lint", "pull_request", None)
+    async with serving(desk) as agent:
+        waiting = await propose(agent, "github_merge", number=new_pull(repository))
+        shown = await page(desk, waiting)
+        parts = ["1 pending, 1 passed", "not finished: workflow Lint", "other apps", "classic token"]
+        assert ([part for part in parts if part not in shown], "failed" in shown) == ([], False), shown
+        github.run_workflow("Lint", "pull_request", "failure")
+        github.workflow_errors = [503]  # an outage must not hide the failure
+        again = await approved(agent, waiting)
+        assert ("failed: workflow Lint" in await page(desk, again), github.writes) == (True, [])
+        assert (await approved(agent, again))["state"] == "SUCCESS"
+    assert len(github.writes) == 1
 
 
 async def test_merge_state_with_a_new_failure_returns_to_the_approver(desk, repository, github):
