@@ -60,13 +60,19 @@ from execution.core.outcomes import (
 )
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports import ContentVersion, Listing, PullRequest, Symptom
+from execution.ports import ContentVersion, Listing, PullRequest, Severity, Symptom
 
 CLOUD: Final = "https://api.github.com"
 APP_PREFIX: Final = "ghs_"
 """How GitHub App installation tokens begin."""
 WITHIN_S: Final = 10.0
 """How long after its fence the last request of a write may begin."""
+_PUBLIC: Final = Symptom(
+    code="repository_public",
+    severity=Severity.WARNING,
+    detail="the repository is public, so anyone can read an article on its branch before it is approved",
+    fix="Make the repository private, or change repo in [github].",
+)
 _OWNER: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,38})")
 _REPO: Final = re.compile(r"[A-Za-z0-9._-]{1,100}")
 _PART: Final = r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}"
@@ -138,8 +144,12 @@ class GitHubRepository:
         return self._system.bounds
 
     async def probe(self) -> tuple[Symptom, ...]:
-        found = await diagnose(self._read, self._archive.base_branch)
-        return (found, APP_NOTE) if self._app else (found,)
+        found = [await diagnose(self._read, self._archive.base_branch)]
+        if found[0].severity is not Severity.PROBLEM and await self._read.is_public():
+            found.append(_PUBLIC)
+        if self._app:
+            found.append(APP_NOTE)
+        return tuple(found)
 
     async def aclose(self) -> None:
         """Close the pooled connections."""

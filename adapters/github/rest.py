@@ -321,6 +321,11 @@ class GitHubReader:
             return CannotTell(code=ErrorCode.REPOSITORY_ARCHIVED)
         return await self.check_access()
 
+    async def is_public(self) -> bool:
+        """Whether GitHub says that anyone can read the repository."""
+        found = await self._get_object("")
+        return isinstance(found, dict) and found.get("private") is False
+
     async def try_write(self) -> CannotTell | None:
         """Return None if the token may write, which no read shows.
 

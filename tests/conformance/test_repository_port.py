@@ -330,7 +330,8 @@ def problems(symptoms: tuple[Symptom, ...]) -> list[tuple[str, str]]:
 async def test_probe_reports_repository_readiness_without_creating_a_branch(shelf: RepositoryBed) -> None:
     before = await shelf.branches()
     async with shelf.repository() as repository:
-        (ready,) = await repository.probe()
+        ready, *others = await repository.probe()
+        assert {each.code for each in others} <= {"repository_public"}  # as the emulator's is
         assert (ready.code, ready.severity) == ("repository_ready", Severity.FINE)
         assert f"{shelf.owner}/{shelf.repo}" in ready.detail
     async with shelf.repository(base_branch="nowhere") as repository:

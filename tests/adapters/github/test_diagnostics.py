@@ -7,6 +7,7 @@ import pytest
 
 from adapters.github import ArchiveSettings, GitHubRepository
 from execution.core.quiescence import Bounds
+from execution.ports import Severity
 from tests.adapters.raw_server import reply, serving
 from tests.conformance.beds import carry_out
 
@@ -67,3 +68,11 @@ async def test_the_token_must_be_able_to_write_although_its_owner_can(status, me
     assert symptom.code == code
     assert ("Contents: read and write" in symptom.fix) == (code == "not_permitted")
     assert ("could not be checked" in symptom.detail) == (status == 502)
+
+
+@pytest.mark.parametrize(("is_private", "warnings"), [(False, ["repository_public"]), (True, [])])
+async def test_a_public_archive_is_a_warning(is_private, warnings):
+    described = json.dumps({"permissions": {"push": True}, "private": is_private}).encode()
+    async with refusing(422, "Object does not exist", READABLE | {b"/repos/o/r": reply(200, described)}) as repository:
+        symptoms = await repository.probe()
+    assert [each.code for each in symptoms if each.severity is Severity.WARNING] == warnings
