@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from server.cli._repeated_options import refuse_repeated_options
 from server.cli.index import _EVERYDAY, SECTIONS, current_name
 
 if TYPE_CHECKING:
@@ -241,6 +242,12 @@ class _PlainCommand(TyperCommand):
     """A command whose help uses ordinary words. `with_sections` also groups its options."""
 
     sections: ClassVar[Mapping[str, str]] = {}
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        typed = list(args)  # parsing empties the list
+        remaining = super().parse_args(ctx, args)
+        refuse_repeated_options(self, ctx, typed)
+        return remaining
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
         from server.cli._help.parameters import usage_of_arguments, visible

@@ -28,6 +28,7 @@ from mcp.server import MCPServer
 
 from server.configuration.loader import load_config
 from tests.benchmarks.baselines import output_of, print_ratio
+from tests.support.overrides import last_values
 from tests.support.services import free_port
 from tests.testbeds.child import Child
 
@@ -163,7 +164,7 @@ class NotesHome:
 
     def connect(self, *options):
         """Connect with a new token, because a long run outlasts one."""
-        token = self.run("token", "issue", "--agent", "writer", "--uses", CALLS, *options)
+        token = self.run(*last_values("token", "issue", "--agent", "writer", "--uses", CALLS, *options))
         return connected(self.port, token.strip())
 
 

@@ -22,6 +22,7 @@ from mcp.client.streamable_http import streamable_http_client
 
 from tests.e2e.world import Agent, Home, environment
 from tests.stage.starter import launching
+from tests.support.overrides import last_values
 from tests.support.result_schemas import check_result
 
 START_MAX_S: Final = 60.0
@@ -156,7 +157,7 @@ def receive(conn: socket.socket) -> Received:
 def token_of(home: Home, *options: str, agent: str = "writer") -> str:
     """A fresh token of an agent, in a file of its own."""
     out = home.path / "tokens" / f"{agent}-{time.monotonic_ns()}"
-    issued = home.remit("token", "issue", "--agent", agent, "--out", str(out), *options)
+    issued = home.remit(*last_values("token", "issue", "--agent", agent, "--out", str(out), *options))
     assert issued.code == 0, issued.stdout
     return out.read_text().strip()
 

@@ -31,6 +31,7 @@ from server.cli.main import main
 from tests.stage.processes import commanded
 from tests.stage.starter import launching
 from tests.support.desk import Desk, Finished
+from tests.support.overrides import last_values
 from tests.support.result_schemas import check_result
 
 REMIT: Final = (sys.executable, "-m", "server")
@@ -86,7 +87,7 @@ class Home:
         return Finished(*commanded(main, words, COMMAND_MAX_S))
 
     def issue(self, *options: str, agent: str = "writer") -> Any:
-        issued = self.remit("token", "issue", "--agent", agent, "--out", str(self.token), *options)
+        issued = self.remit(*last_values("token", "issue", "--agent", agent, "--out", str(self.token), *options))
         assert issued.code == 0, issued.stdout
         return issued.document
 

@@ -15,6 +15,7 @@ from server.app import open_installation
 from server.configuration.loader import load_config
 from server.intents.ports import build_adapters
 from tests.support.desk import furnish
+from tests.support.overrides import last_values
 
 
 class Newsroom:
@@ -28,7 +29,8 @@ class Newsroom:
         return done.document
 
     async def token(self, options="", agent="writer"):
-        return await self.remit(f"token issue --agent {agent} --uses 20 --open 20 --out {self.token_file} {options}")
+        line = f"token issue --agent {agent} --uses 20 --open 20 --out {self.token_file} {options}"
+        return await self.remit(" ".join(last_values(*line.split())))
 
     async def start(self, *, has_worker=True):
         self.at = await self.stack.enter_async_context(

@@ -1,13 +1,14 @@
 """An operator's routine steps: issue a token, approve a command, add settings or another operator."""
 
 from tests.support.desk import Desk
+from tests.support.overrides import last_values
 
 PAT = "pat"
 
 
 async def issue(desk, *options):
     limits = ("--uses", "9", "--open", "9", "--out", str(desk.home / "tokens/writer"))
-    issued = await desk.asks("token", "issue", "--agent", "writer", *limits, *options)
+    issued = await desk.asks(*last_values("token", "issue", "--agent", "writer", *limits, *options))
     assert issued.code == 0, issued.stdout
 
 

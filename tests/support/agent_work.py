@@ -7,6 +7,7 @@ import shlex
 from execution.core.states import Blocker
 from tests.adapters.database.wrapping import change
 from tests.support.connectors import ConnectorAgent, call
+from tests.support.overrides import last_values
 
 
 def sql_call(statement, rows=1):
@@ -34,7 +35,7 @@ class Operator:
         self.at = at
 
     async def asks(self, *options):
-        return await self.desk.asks("undo", "--agent", "writer", "--since", "12h", *options)
+        return await self.desk.asks(*last_values("undo", "--agent", "writer", "--since", "12h", *options))
 
     async def proposes(self, *options):
         return await self._sorted(await self.asks(*options))

@@ -18,6 +18,7 @@ from server.cli.options import (
     ReasonOption,
     acting_operator,
     advice_with_home,
+    distinct_values,
     sign_and_apply,
     with_installation,
 )
@@ -33,7 +34,8 @@ if TYPE_CHECKING:
 freeze = new_command_group("Pause all writes, or those of one site, system or tenant.")
 CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 ScopeOption = Annotated[
-    str | None, typer.Option("--scope", help="site:NAME, system:NAME or tenant:NAME; default: everything.")
+    list[str] | None,
+    typer.Option("--scope", help="site:NAME, system:NAME or tenant:NAME. Repeatable. Default: everything."),
 ]
 AllOption = Annotated[bool, typer.Option("--all", help="Select the global freeze (the default without --scope).")]
 
@@ -87,18 +89,24 @@ def freeze_on(
     as_json: JsonOption = False,
 ) -> None:
     """Stop new writes in a scope. Status checks continue."""
-    named = _freeze_scope(scope, everything=everything)
+    scopes = _freeze_scopes(scope, everything=everything)
 
     async def run_freeze_on(at: Installation) -> None:
         from server._access.freezes import describe_scope, lift_command
+        from server._repair.apply_act import check_scope_is_known
 
         who = acting_operator(at, operator, OperatorVerb.FREEZE_ON)
-        fresh = await sign_and_apply(who, named, reason=reason)
-        text = (
-            f"Writes are frozen for {describe_scope(named)}. To resume, run "
-            f"`{lift_command(named)}`.{await note_existing_restriction(who, named, reason)}"
-        )
-        Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, text_line(advice_with_home(text)))
+        for named in scopes:
+            check_scope_is_known(at, named)
+        fresh = [await sign_and_apply(who, named, reason=reason) for named in scopes]
+        lines = []
+        for named in scopes:
+            text = (
+                f"Writes are frozen for {describe_scope(named)}. To resume, run "
+                f"`{lift_command(named)}`.{await note_existing_restriction(who, named, reason)}"
+            )
+            lines.append(text_line(advice_with_home(text)))
+        Output(as_json).show({"scope": scopes[-1], "scopes": scopes, "frozen": True, "fresh": any(fresh)}, *lines)
 
     with_installation(home, run_freeze_on, urgent=True)
 
@@ -112,20 +120,28 @@ def freeze_off(
     as_json: JsonOption = False,
 ) -> None:
     """Lift a freeze so that writes resume."""
-    named = _freeze_scope(scope, everything=everything)
+    scopes = _freeze_scopes(scope, everything=everything)
 
     async def run_freeze_off(at: Installation) -> None:
         from server._access.freezes import active_freezes, describe_scope
+        from server._repair.apply_act import check_scope_is_known
 
-        lifted = await sign_and_apply(acting_operator(at, operator, OperatorVerb.FREEZE_OFF), named)
-        text = (
+        who = acting_operator(at, operator, OperatorVerb.FREEZE_OFF)
+        active = {each.scope for each in await active_freezes(at)}
+        for named in scopes:
+            if named not in active:  # the freeze of a system that was removed can still be lifted
+                check_scope_is_known(at, named)
+        lifted = [named for named in scopes if await sign_and_apply(who, named)]
+        lines = [
             f"Lifted the freeze on {describe_scope(named)}."
-            if lifted
+            if named in lifted
             else f"Nothing was changed: {named} is not active."
-        )
+            for named in scopes
+        ]
         left = await active_freezes(at)
-        data = {"scope": named, "frozen": False, "fresh": lifted, "still": [each.scope for each in left]}
-        Output(as_json).show(data, text_line(advice_with_home(text)), *format_restrictions(left))
+        still = [each.scope for each in left]
+        data = {"scope": scopes[-1], "scopes": scopes, "frozen": False, "fresh": bool(lifted), "still": still}
+        Output(as_json).show(data, *map(text_line, lines), *format_restrictions(left))
 
     with_installation(home, run_freeze_off)
 
@@ -176,10 +192,10 @@ async def note_existing_restriction(who: ActingOperator, scope: str, reason: str
     return f"{since} Your reason is recorded in `remit acts`."
 
 
-def _freeze_scope(text: str | None, *, everything: bool) -> str:
-    """Return the journal's name for the selected freeze scope."""
-    if text is not None and everything:
+def _freeze_scopes(given: ScopeOption, *, everything: bool) -> list[str]:
+    """Return the journal's names for the selected freeze scopes."""
+    if given and everything:
         raise CommandFailed(
             ErrorCode.USAGE, "--all and --scope cannot be combined.", "Remove one of the two options.", ExitCode.USAGE
         )
-    return f"freeze:{text or 'all'}"
+    return [f"freeze:{text or 'all'}" for text in distinct_values(given) or ("all",)]

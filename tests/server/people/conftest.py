@@ -14,6 +14,7 @@ from server.installation import Installation
 from tests.server.wrapping.conftest import _SERVING, WrapDesk
 from tests.server.wrapping.console import Operator
 from tests.support.connectors import ConnectorAgent, call, connector_home
+from tests.support.overrides import last_values
 
 URL = "https://remit.example.org"
 PEOPLE = {
@@ -79,7 +80,9 @@ class Team:
         return done.error if done.code else None
 
     async def add_rule(self, signer, name, *options):
-        await self.run("rule", "add", name, "--intent", "shop.sql", "--count", "9", "--operator", signer, *options)
+        await self.run(
+            *last_values("rule", "add", name, "--intent", "shop.sql", "--count", "9", "--operator", signer, *options)
+        )
 
     async def console(self, name):
         visitor = Operator(console_app(self.at), URL)

@@ -13,6 +13,7 @@ from server.console.app import console_app
 from tests.server.console.visitor import Visitor, text
 from tests.server.people.conftest import URL, editing, rename, running_team
 from tests.support.connectors import ConnectorAgent, call, message
+from tests.support.overrides import last_values
 
 READ = "query_shop_sql", {"arguments": {"sql": "SELECT count(*) FROM invoice"}}
 SCHEMA = """
@@ -43,7 +44,7 @@ async def limited_agent(team, name, *options):
     """Return an agent, its token's claims and the names of its tools."""
     file = team.desk.home / "tokens" / name
     scope = ("--agent", name, "--intent", "shop", "--operator", "olivia", "--uses", "50", "--open", "20")
-    await team.run("token", "issue", *scope, *options, "--out", str(file))
+    await team.run(*last_values("token", "issue", *scope, *options, "--out", str(file)))
     tools, caller = team.at.tools(), TokenFile(path=file, verifier=team.at.verifier(), clock=team.at.clock)
 
     async def send(tool, given):

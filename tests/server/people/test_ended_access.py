@@ -8,6 +8,7 @@ from server.agent_api.errors import GatewayRefused
 from server.agent_api.tools import IncomingToolCall
 from tests.server.people.conftest import in_both, rename
 from tests.support.connectors import ConnectorAgent
+from tests.support.overrides import last_values
 from tests.testbeds.bots import token_endpoint, token_form
 
 OLIVIA = ("--operator", "olivia")
@@ -33,7 +34,7 @@ class Bot(ConnectorAgent):
 
     @classmethod
     async def added(cls, team, *options):
-        registration = (await team.run(*ADD, *options)).document
+        registration = (await team.run(*last_values(*ADD, *options))).document
         async with token_endpoint(team.at) as http:
             token = (await http.post("/token", data=token_form(registration))).json()["access_token"]
         tools = team.at.tools()

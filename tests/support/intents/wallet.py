@@ -16,6 +16,7 @@ from server.machine import SystemClock
 from tests.e2e.world import Home
 from tests.repo.tree import ROOT
 from tests.support.desk import furnish
+from tests.support.overrides import last_values
 
 SECTIONS = """
 [intent.refund]
@@ -39,7 +40,8 @@ class Shop:
         return done.document
 
     async def token(self, options="--allow-rules"):
-        await self.remit(f"token issue --agent writer --uses 50 --open 50 --out {Home(self.desk.home).token} {options}")
+        line = f"token issue --agent writer --uses 50 --open 50 --out {Home(self.desk.home).token} {options}"
+        await self.remit(" ".join(last_values(*line.split())))
 
     async def propose(self, order, amount, **more):
         given = {"order_id": order, "amount": amount, "place": "eu", "wait_seconds": 0, **more}

@@ -13,6 +13,7 @@ from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor
+from tests.support.overrides import last_values
 from tests.testbeds.tools_mcp import Upstream, tool
 
 TEXT = {"type": "string"}
@@ -44,7 +45,7 @@ async def serving_like_up(desk):
 
 
 async def add(desk, *options, name="rule", count=9):
-    return await desk.asks("rule", "add", name, "--count", str(count), *options)
+    return await desk.asks(*last_values("rule", "add", name, "--count", str(count), *options))
 
 
 async def states(agent, *calls):

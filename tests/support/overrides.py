@@ -1,0 +1,13 @@
+"""Lets a test replace the options that a helper passes by default. Remit itself refuses two values for most of them."""
+
+_REPLACEABLE = {"--agent", "--count", "--open", "--out", "--owner", "--since", "--until", "--uses"}
+
+
+def last_values(*words):
+    """Return a command's words with only the last occurrence of each replaceable option."""
+    kept = list(words)
+    for option in _REPLACEABLE:
+        while kept.count(option) > 1:
+            first = kept.index(option)
+            del kept[first : first + 2]
+    return kept
