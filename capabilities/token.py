@@ -18,6 +18,7 @@ from functools import lru_cache
 from typing import Final, NoReturn
 
 from capabilities import strict_json
+from capabilities._expiry import ExpiredTokenError
 from capabilities._grouped_details import group_details
 from capabilities._place_lists import expand_place_lists, with_place_lists
 from capabilities._reads import read_details, split_reads
@@ -193,7 +194,7 @@ def check_times(claims: Claims, now_s: int) -> None:
     if claims.nbf > now_s + SKEW_S:
         raise CredentialError(CredentialCode.NOT_YET_VALID, field="nbf")
     if claims.exp <= now_s - SKEW_S or claims.iat < now_s - LIFETIME_S_MAX - SKEW_S:
-        raise CredentialError(CredentialCode.EXPIRED, field="exp")
+        raise ExpiredTokenError(claims.jti)
 
 
 def _check_lifetime(claims: Claims) -> None:

@@ -10,6 +10,7 @@ import os
 import socket
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from capabilities.jwks import KeySource
@@ -159,6 +160,7 @@ class Installation:
         from execution.admission._withdrawals import Withdrawals
         from server._permissions.operators import ConfiguredOperators, known_operators
         from server._permissions.person_limits import PersonLimits
+        from server.agent_api._advice.token_origin import with_origin_advice
         from server.agent_api._proposals.plans import plan_offers
         from server.agent_api._proposals.undo import UndoAuthorizer, undo_offers
         from server.agent_api._queries.reads import ReadService
@@ -178,6 +180,7 @@ class Installation:
             clock=self.clock,
             rates=self.rates(),
             limits_of=PersonLimits(self.config, self.store).of_agent,
+            advise=partial(with_origin_advice, self.store),
             lists=frozenset(settings.notify),
             places={grant_action_named(name): places for name, places in settings.grants().items()},
         )

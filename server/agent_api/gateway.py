@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol
 
 from _remit.error_codes import ErrorCode
 from capabilities._access_limits import NO_LIMITS, AccessLimits
+from capabilities._expiry import ExpiredTokenError
 from capabilities.credential import tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
 from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
@@ -144,7 +145,8 @@ class AuthorizedProposal:
 class Gateway:
     """Authenticates and authorizes the tool calls of one installation.
 
-    `limits_of` returns the current limits of the person behind an agent and a decision.
+    `limits_of` returns the current limits of the person behind an agent and a decision. `advise` fits a refusal's
+    advice to the token with an ID.
     """
 
     def __init__(
@@ -159,7 +161,9 @@ class Gateway:
         places: Mapping[IntentName, Collection[str]],
         rates: SharedRates | None = None,
         limits_of: Callable[[str, str], Awaitable[AccessLimits]] | None = None,
+        advise: Callable[[Refusal, str], Awaitable[Refusal]] | None = None,
     ) -> None:
+        self._advise = advise
         self._limits_of = limits_of
         self._verifier = verifier
         self._proposals = proposals
@@ -178,7 +182,7 @@ class Gateway:
         try:
             capability = self._verifier.verify(raw, self._clock.now_ms() // 1000)
         except CredentialError as error:
-            raise await self.refuse_anonymous(credential_refusal(error)) from None
+            raise await self.refuse_anonymous(await self._credential_refusal(error)) from None
         try:
             # The time is taken first, so that a slow query cannot make its result look recent.
             began_s = self._clock.awake_s()
@@ -355,7 +359,7 @@ class Gateway:
         try:
             capability = caller()
         except CredentialError as error:
-            raise await self.refuse(credential_refusal(error), None, intent, target) from None
+            raise await self.refuse(await self._credential_refusal(error), None, intent, target) from None
         except KeyFileError as error:
             raise await self.refuse(token_file_refusal(error), None, intent, target) from None
         if self._consume_recent_check(capability):
@@ -414,7 +418,7 @@ class Gateway:
         claims = capability.claims
         code = await self.records.why_not(scopes_of(capability), issued_s=claims.iat, expires_s=claims.exp)
         if code is not None:
-            refusal = invalid_token_refusal(code, claims.sub, claims.client_id)
+            refusal = await self.advised(invalid_token_refusal(code, claims.sub, claims.client_id), claims.jti)
             raise await self._record_refusal(refusal, claims, intent, target)
 
     def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
@@ -472,8 +476,16 @@ class Gateway:
         """Record a refusal and return it as an exception."""
         claims = capability.claims if capability else None
         if claims is not None:
-            found = with_bot_advice(found, claims.sub, claims.client_id)
+            found = await self.advised(with_bot_advice(found, claims.sub, claims.client_id), claims.jti)
         return await self._record_refusal(found, claims, intent, target)
+
+    async def advised(self, found: Refusal, token_id: str) -> Refusal:
+        """Return a refusal with the advice that fits the way in which this token was issued."""
+        return await self._advise(found, token_id) if self._advise else found
+
+    async def _credential_refusal(self, error: CredentialError) -> Refusal:
+        found = credential_refusal(error)
+        return await self.advised(found, error.token_id) if isinstance(error, ExpiredTokenError) else found
 
     async def _record_refusal(self, found: Refusal, claims: Claims | None, intent: str, target: str) -> GatewayRefused:
         if not self._may_record_refusal(found, claims):

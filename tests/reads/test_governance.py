@@ -30,7 +30,10 @@ async def test_only_a_decision_that_was_signed_with_reads_grants_them(room):
     for options in ("--no-reads", "--article tea", "--query-only --any", f"--decision {without}", narrowed):
         await room.token(options)
         refused = await room.query(read="tags", site="blog")
-        assert (refused["code"], "--new-access" in refused["fix"]) == ("read_not_granted", True), options
+        assert (refused["code"], "`remit token issue --agent writer`" in refused["fix"]) == (
+            "read_not_granted",
+            True,
+        ), options
     wider = await room.desk.asks("token", "issue", "--agent", "writer", "--decision", without, "--read-drafts")
     assert wider.error == "reads_not_decided"
     assert (await room.remit("reads"))["reads"] == []

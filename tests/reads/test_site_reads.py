@@ -127,7 +127,7 @@ async def test_for_edit_returns_the_live_text_once_a_person_has_changed_it(room)
     assert "unfinished" in (await room.query(post=post_id))["edit"]["note"]
 
     await room.token("--site blog --no-reads")
-    assert "--new-access" in (await room.query(article_id="tea", for_edit=True))["note"]
+    assert "`remit token issue --agent writer`" in (await room.query(article_id="tea", for_edit=True))["note"]
 
 
 async def test_an_agent_reads_the_draft_that_it_saved_and_others_do_not(room):

@@ -78,7 +78,8 @@ _LIST_POSTS: Final = 'To list its posts, call again with only {}="{}".'
 _HIDDEN_LEFT_OUT: Final = "Drafts and scheduled, private or protected posts are left out."
 _NO_PARTS: Final = (
     "This token does not cover the footer, templates, synced patterns, menus, terms or alt texts. To allow them, "
-    "an operator must run `remit up --new-access`."
+    "an operator must give you new access with the command that made your token: `remit up --new-access` or "
+    "`remit token issue`."
 )
 _PENDING: Final = " An earlier proposal for this post is unfinished. Yours replaces it, so repeat any changes to keep."
 _NOT_PUBLIC: Final = ' The post is not public. To publish it, add status="publish".'
@@ -87,8 +88,8 @@ _DRAFT_REVISED: Final = (
     "publish them. Ask the user to approve this version first, and edit the post afterwards."
 )
 _ONLY_PUBLIC: Final = (
-    "This token reads only published posts. For drafts and scheduled, private or protected posts, an operator must run "
-    "`remit up --new-access --read-drafts`."
+    "This token reads only published posts. For drafts and scheduled, private or protected posts, an operator must add "
+    "`--read-drafts` to the command that made your token: `remit up --new-access` or `remit token issue`."
 )
 
 
@@ -136,7 +137,7 @@ class SiteQueries:
             return found
         if not self.reads.allowed_places(capability, GrantAction.PUBLISH, LIST):
             return found.model_copy(
-                update={"note": f"The site was not searched. {standard_refusal('read_not_granted').fix}"}
+                update={"note": f"The site was not searched. {await self._how_to_read(capability)}"}
             )
         try:
             live = await self._query_live_site(query, capability)
@@ -144,6 +145,10 @@ class SiteQueries:
             return found.model_copy(update={"note": f"The site was not searched. {error.refusal.fix}"})
         more = f' For more from the site, add read="posts" and cursor="{live.cursor}".' if live.cursor else ""
         return found.model_copy(update={"note": live.note + more, "edit": live.edit, "untrusted": live.untrusted})
+
+    async def _how_to_read(self, capability: Capability) -> str:
+        refusal = await self.reads.gateway.advised(standard_refusal("read_not_granted"), capability.claims.jti)
+        return refusal.fix
 
     async def with_changes(self, status: CommandStatus, view: CommandView, capability: Capability) -> CommandStatus:
         """Add to the status of the agent's own applied edit what it changed."""
@@ -169,7 +174,7 @@ class SiteQueries:
             return status
         unread = "The live post was not read, so `edit` lacks any changes that people made on the site."
         if view.site not in self.reads.allowed_places(capability, GrantAction.PUBLISH, GET_POST):
-            return status.model_copy(update={"note": f"{unread} {standard_refusal('read_not_granted').fix}"})
+            return status.model_copy(update={"note": f"{unread} {await self._how_to_read(capability)}"})
         try:
             done = await self._get_post(article.post_id, view.site, capability)
         except GatewayRefused as error:

@@ -417,7 +417,7 @@ async def _issue_token(
         if effects_s is not None:
             limits |= {"effect_not_after_s": at.clock.now_ms() // 1000 + effects_s}
         decision = await issuing.load_verified_decision(at, named)
-        request = _token_request(at, decision, wanted, limits)
+        request = _token_request(at, decision, _without_removed_systems(at, wanted, named), limits)
         resources = sorted({resource for item in request.permissions for resource in item.resources})
         said = {"decision": named, "resources": resources, "watch": watch, **limits}
         said |= {"reads": list(request.reads)} if request.reads else {}
@@ -433,6 +433,21 @@ async def _issue_token(
         due_s = at.clock.boot_s() + renewal_delay_s(limits["ttl_s"])
         while (left_s := due_s - at.clock.boot_s()) > 0:  # noqa: ASYNC110 (one long timer would pause during sleep)
             await asyncio.sleep(min(left_s, 1))
+
+
+def _without_removed_systems(at: Installation, wanted: DecisionScope, access: str) -> DecisionScope:
+    """The gateway refuses a whole token that names an unwrapped system. That can happen while --watch runs."""
+    from server.configuration.loader import load_config
+
+    configured = load_config(at.config.home).settings.grants()
+    kept = tuple(intent for intent in wanted.intents if intent in configured)
+    removed = ", ".join(str(intent) for intent in wanted.intents if intent not in kept)
+    if removed and not kept:
+        message = f"Access {access} covers only what is no longer configured: {removed}."
+        raise CommandFailed("intent_not_decided", message, "Remove --access to give new access.", ExitCode.AUTH)
+    if removed:
+        Output(as_json=False).note(f"The token leaves out what is no longer configured: {removed}.")
+    return replace(wanted, intents=kept)
 
 
 def _renewals_needed(at: Installation, wanted: DecisionScope, ttl_s: int) -> int:
