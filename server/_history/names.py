@@ -54,7 +54,20 @@ async def resolve_id(at: Installation, kind: str, typed: str, *, took_effect: bo
     if len(matches) > 1:
         fix = f"Use a full ID: {', '.join(list(matches.values())[: names.MATCHES_MAX])}."
         raise CommandFailed("ambiguous_name", f'"{typed}" has more than one match.', fix, ExitCode.USAGE)
+    if kind == "cmd" and not matches and not typed.startswith("cmd_"):
+        await _refuse_title(at, typed)
     return next(iter(matches), typed)
+
+
+async def _refuse_title(at: Installation, typed: str) -> None:
+    """Agents choose titles, and two commands can have the same one, so a title never stands for a command."""
+    from server._history.titles import commands_titled
+
+    if await at.status.by_key(at.tenant, typed) is not None:
+        return
+    if titled := await at.store.read(partial(commands_titled, tenant=at.tenant, typed=typed)):
+        fix = f"Use the ID of the command that you mean: {', '.join(titled[: names.MATCHES_MAX])}."
+        raise CommandFailed("unknown_command", "A title does not identify a command, so nothing was done.", fix)
 
 
 def workflows_named(at: Installation, typed: str) -> list[str]:

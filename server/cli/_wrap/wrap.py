@@ -376,7 +376,7 @@ def _wrap_tools(given: SimpleNamespace) -> None:
         has_modes = bool(given.read or given.ask or given.off or given.unchecked_body or given.undo or given.pair)
         options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client)
         raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options))
-    name = _checked_name(given.name, given.allow_in_client)
+    name = _checked_name(given)
     folder = existing_home(given.home)
     server = replace(server, hidden=folder, undo=given.undo or (), pair=given.pair or (), may_ask=not given.yes)
     if not given.trust_folder:
@@ -426,16 +426,31 @@ def _wrap_kubernetes(given: SimpleNamespace) -> None:
     )
 
 
-def _checked_name(name: str, allow_in_client: bool | None) -> str:
+def _checked_name(given: SimpleNamespace) -> str:
     """Check the arguments of a run without --from, and return the server's name."""
     from server.authoring.workspace import check_name, usage_error
 
-    if allow_in_client is not None:
+    if given.allow_in_client is not None:
         raise usage_error("--allow-in-client applies only to a move.", "Add --from CLIENT.")
-    if not name:
-        raise usage_error("Name the server.", "Run `remit wrap NAME -- COMMAND`, or `remit wrap --from CLIENT`.")
-    check_name(name := name.replace("-", "_"))
+    if not given.name:
+        raise usage_error("The system has no name.", _how_to_name(given))
+    name: str = given.name.replace("-", "_")
+    check_name(name)
     return name
+
+
+def _how_to_name(given: SimpleNamespace) -> str:
+    """The values are not repeated, because a URL can contain a password."""
+    kinds = {
+        "--database ...": given.database,
+        "--kubernetes": given.kubernetes,
+        "--openapi ...": given.openapi,
+        "--url ...": given.url,
+    }
+    kind = next((flag for flag, value in kinds.items() if value), None)
+    if kind is None:
+        return "Run `remit wrap NAME -- COMMAND`, `remit wrap NAME --database URL` or `remit wrap --from CLIENT`."
+    return f"Add a name of your choice, such as shop, and keep the other options: `remit wrap NAME {kind}`."
 
 
 def _saved_connector(given: SimpleNamespace) -> str | None:
@@ -457,7 +472,7 @@ def _connector_name(given: SimpleNamespace, connector: str) -> str:
         problem = f"The {connector} connector reaches the system itself, so it takes no command, URL or tool option."
         raise usage_error(problem, "Remove those, or wrap the server under another name.")
     _refuse_connector_options(given, but=connector)
-    return _checked_name(given.name, given.allow_in_client)
+    return _checked_name(given)
 
 
 def _refuse_connector_options(given: SimpleNamespace, *, but: str = "") -> None:

@@ -73,7 +73,8 @@ async def _send_pad_to_console(section: ConsoleSection, port: int, form: str) ->
     finally:
         await http.aclose()
     if not isinstance(reply, Reply):
-        raise CommandFailed("no_console", f"No console is running on local port {port}.", "Run `remit console` first.")
+        fix = "Start Remit with `remit up`, and try again. If you run its processes separately, start its console."
+        raise CommandFailed("no_console", f"No console is running on local port {port}.", fix)
     if reply.status != 200:
         fix = "Check that it is the console of this Remit home."
         raise CommandFailed("no_console", f"The server on port {port} refused the login (HTTP {reply.status}).", fix)
