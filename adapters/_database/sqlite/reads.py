@@ -9,7 +9,8 @@ from adapters._database.connection.session import Row, Session
 from adapters._database.privacy.screening import require_screened
 from adapters._database.reads.diagnostics import Explain, checked_explain, split_explain
 from adapters._database.reads.reader import Reader
-from adapters._database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
+from adapters._database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result, with_notes
+from adapters._database.sqlite.quoted_names import quoted_name_warnings
 from adapters._database.sqlite.session import SqliteSession
 from adapters._database.statement.text import tokenize
 from remit import ErrorCode, Rejected
@@ -42,7 +43,9 @@ class SqliteReader(Reader):
         """Run or explain a query."""
         if not is_masked:  # the first attempt was screened, and screening would replace the masks' authorizer
             await require_screened(session, sql)
-        return await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
+        notes = await quoted_name_warnings(session, tokenize(sql, "sqlite")) if '"' in sql else []
+        result = await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
+        return with_notes(result, notes)
 
 
 async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
