@@ -15,6 +15,7 @@ from execution.store._commands.registry import PageCursor
 from execution.store._objects import history as object_history
 from execution.store._objects.search import OPEN, SearchCandidate, candidates, exact_matches, fold_text, text_of_command
 from execution.store.connection import Connection
+from execution.text._letter_i import with_plain_i
 from execution.views.summary import summarize_saga
 
 SCANNED_MAX: Final = 10_000
@@ -95,12 +96,12 @@ def _matches_words(conn: Connection, row: SearchCandidate, words: list[str]) -> 
 
 def search_words(text: str) -> list[str]:
     """Split a query into the words to look for in `searchable_text`."""
-    return fold_text(text).split()
+    return with_plain_i(fold_text(text)).split()
 
 
 def searchable_text(object_id: str, params: str) -> str:
     """Return a command's title, object name, slug, request ID and reason, ignoring case and Unicode composition."""
-    return text_of_command(object_id, json.loads(params or "{}"))
+    return with_plain_i(text_of_command(object_id, json.loads(params or "{}")))
 
 
 def _matches_status(conn: Connection, row: SearchCandidate, wanted: SearchCriteria) -> bool:

@@ -21,6 +21,7 @@ from execution.store._commands import registry, requests
 from execution.store._objects import name_index
 from execution.store._objects.name_index import NEWEST, RootRow, Write
 from execution.store.connection import Connection
+from execution.text._letter_i import with_plain_i
 from execution.text._plurals import plural
 from execution.views._history.changed_objects import (
     ChangedObject,
@@ -175,7 +176,7 @@ def _writes_of_request(tenant: str, request_id: str, before: str, conn: Connecti
 async def _reason_contains(at: Installation, saga: SagaState, wanted: str) -> bool:
     if link := link_of(saga.root):
         saga = await at.store.read(partial(registry.load_saga, root_id=link.group_id))
-    return wanted in normalize(reason_of(saga) or "")
+    return with_plain_i(wanted) in with_plain_i(normalize(reason_of(saga) or ""))
 
 
 async def _writes_by_value(at: Installation, wanted: str, before: str) -> set[Write]:
@@ -232,7 +233,7 @@ def _matching_objects(objects: Sequence[ChangedObject], wanted: str) -> tuple[li
     """Return the objects to show, and a sentence about the others."""
     if not objects:
         return [], "Its details are archived."
-    matching = [each for each in objects if wanted in names_of(each.change)]
+    matching = [each for each in objects if with_plain_i(wanted) in names_of(each.change)]
     if not matching and not indexed_names(objects).isdisjoint(names_to_look_up(wanted)):
         count = sum(each.change.count for each in objects if is_counted(each.change))
         kind = next(each.change.kind for each in objects if is_counted(each.change))

@@ -10,11 +10,13 @@ from sqlalchemy import select
 
 from execution.admin.erasure import erase
 from execution.core._calls.attachments import sealed_digest
+from execution.core._calls.changes import Change, ChangeAction
 from execution.store import migrate, schema
 from execution.store._commands import registry, search_blocks
 from execution.store._commands.search_query import TextQuery
 from execution.store._drivers.engine import database_url, writer_engine
 from execution.store.opening import VERSION_TABLE
+from execution.views._history.changed_objects import names_of, names_to_look_up, normalize
 from execution.views._history.jobs import find_jobs
 from execution.views.search import SearchCriteria, search
 from server.jobs import _name_index
@@ -266,3 +268,26 @@ async def test_a_worker_repairs_what_an_earlier_release_did_and_builds_the_block
     assert await found_by(search, at, "she asked.") == [either_journal.original_id]
     assert await traces_of_private_word(at) == set()
     assert {row.block for row in await rows_of(schema.SEARCH_TEXTS, at)} == {1}
+
+
+async def test_the_turkish_letters_i_match_each_other_also_in_stored_blocks(either_journal):
+    journal = either_journal
+    titles = ("Move to İstanbul", "Move to Diyarbak\u0131r", "Move to Bern", "Istanbul again")
+    async with connected(journal.desk) as agent:
+        done = [await agent.run("shop_sql", note_change(title, title=title)) for title in titles]
+    dotted, dotless, _, plain = (each["command_id"] for each in done)
+    await build_search_blocks(journal.at.store)
+    assert await rows_of(schema.SEARCH_FILTERS, journal.at)
+    assert "i\u0307stanbul" in str(await rows_of(schema.SEARCH_TEXTS, journal.at))  # as every release has stored it
+    expected = {"istanbul": {dotted, plain}, "İSTANBUL": {dotted, plain}, "DİYARBAKIR": {dotless}}
+    for text, command_ids in expected.items():
+        found = await results_everywhere(journal, text)
+        assert [set(each) for each in found.values()] == [command_ids] * len(found), (text, found)
+        changes = (await journal.desk.asks("history", text)).document["changes"]
+        assert {each["command_id"] for each in changes} >= command_ids  # and the updates that replaced those values
+
+
+def test_a_name_with_a_dotted_capital_is_found_in_new_and_earlier_indexes():
+    row = Change(kind="row", name="city İzmir", key="city İzmir", action=ChangeAction.DELETE)
+    assert "city izmir" in names_of(row)
+    assert normalize("city İzmir") in names_to_look_up("city izmir")

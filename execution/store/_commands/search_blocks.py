@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, and_, delete, func, insert, or_, select, update
 
 from execution.store import schema
+from execution.text._letter_i import DOT, DOTLESS_I
 
 LOCKS: Final = ("search blocks",)
 NO_BLOCK: Final = 0
@@ -46,6 +47,17 @@ _ROWS: Final = select(*(_TEXT[name] for name in SearchText._fields))
 
 def blocks_to_search(conn: Connection, words: Sequence[str]) -> list[int]:
     """Return the blocks in which a row may contain all of these words. There must be at least one word."""
+    blocks = _passing_blocks(conn, words)
+    if any("i" in word for word in words):
+        # The filters have other fragments for a dotted or dotless i, so only the letters between are certain there.
+        between = [part for word in words for part in word.split("i") if part]
+        for mark in (DOT, DOTLESS_I):
+            if marked := _passing_blocks(conn, [mark]):
+                blocks |= (marked & _passing_blocks(conn, between)) if between else marked
+    return [NO_BLOCK, *sorted(blocks)]
+
+
+def _passing_blocks(conn: Connection, words: Sequence[str]) -> set[int]:
     fragments: list[str] = []
     for word in words:
         fragments += _fragments(word, min(len(word), _FRAGMENT_CHARS_MAX))
@@ -53,7 +65,7 @@ def blocks_to_search(conn: Connection, words: Sequence[str]) -> list[int]:
     probed = sorted(_bits_by_bucket(fragments).items())[:_PROBED_BUCKETS_MAX]
     probes = [and_(_FILTER.bucket == bucket, _FILTER.bits.op("&")(bits) == bits) for bucket, bits in probed]
     passing = select(_FILTER.block).where(or_(*probes)).group_by(_FILTER.block).having(func.count() == len(probes))
-    return [NO_BLOCK, *conn.scalars(passing)]
+    return set(conn.scalars(passing))
 
 
 def rows_of_next_block(conn: Connection) -> list[SearchText]:

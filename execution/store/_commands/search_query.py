@@ -13,6 +13,7 @@ from execution.core._plans.groups import GROUP_KIND, link_of
 from execution.store import schema
 from execution.store._commands.search_blocks import blocks_to_search
 from execution.store._sql.rows import COMMAND
+from execution.text._letter_i import DOTLESS_I, DOTTED_I
 
 FEW_MATCHES_MAX: Final = 64
 """Up to this many matches are fetched by ID. If there are more, the database walks the commands by date."""
@@ -70,13 +71,18 @@ class TextQuery:
         conditions = []
         for word in self.words[:_WORDS_MAX]:
             stored = storable(word)
-            places = [and_(may_read_text, position(_TEXT.text, stored) > 0)]
+            places = [and_(may_read_text, position(_comparable(_TEXT.text, word), stored) > 0)]
             if word in self.id_words:
                 places.append(position(func.lower(_TEXT.root_id), stored) > 0)
             if self.agent is not None:
-                places.append(position(_TEXT.object_name, stored) > 0)
+                places.append(position(_comparable(_TEXT.object_name, word), stored) > 0)
             conditions.append(or_(*places))
         return and_(*conditions)
+
+
+def _comparable(column: ColumnElement[str], word: str) -> ColumnElement[str]:
+    """Apply `with_plain_i` where it can matter. Stored texts keep each form of the letter."""
+    return func.replace(func.replace(column, DOTTED_I, "i"), DOTLESS_I, "i") if "i" in word else column
 
 
 def _plans_of(conn: Connection, root_ids: Sequence[str]) -> list[str]:

@@ -15,13 +15,16 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
+from execution.store._objects.search import fold_text
+from execution.text._letter_i import DOTTED_I, with_plain_i
 from execution.text._whole_words import has_words
 from execution.views._results.change_lists import signed_changes
-from execution.views.search import search_words
 
 _ROW: Final = "row"
 _TABLE_WORDS_MAX: Final = 3
 _PATH_PARTS_MAX: Final = 4
+_SPELLINGS_MAX: Final = 4
+_INITIAL_I: Final = re.compile(r"\bi")
 _RUN_MAX: Final = 100_000
 _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
 _BINARY: Final = re.compile(r"""(?<![^\s("'])(?:0x|\\+x|x')([0-9a-f]+)(?![^\s),"'])""", re.IGNORECASE)
@@ -54,12 +57,12 @@ class ChangedObject:
     def contains(self, text: str) -> bool:
         """Whether the name or a changed value has these normalized words."""
         values = normalize(" ".join([self.change.name, *self.lines()]))
-        return has_words(values, text)
+        return has_words(with_plain_i(values), with_plain_i(text))
 
 
 def normalize(text: str) -> str:
     """Return a name or a search text in a form that ignores case, quotes, spacing and a binary value's prefix."""
-    return " ".join(search_words(_PUNCTUATION.sub(" ", _BINARY.sub(r"\1", text))))
+    return " ".join(fold_text(_PUNCTUATION.sub(" ", _BINARY.sub(r"\1", text))).split())
 
 
 def changed_objects(saga: SagaState) -> list[ChangedObject]:
@@ -120,7 +123,12 @@ def _value_lines(sign: str, value: ChangeValue) -> list[str]:
 
 
 def names_of(change: Change) -> set[str]:
-    """Return the normalized texts that find this change."""
+    """Return the normalized texts that find this change. Each is also there `with_plain_i`."""
+    names = _spelled_names(change)
+    return names | set(map(with_plain_i, names))
+
+
+def _spelled_names(change: Change) -> set[str]:
     if change.kind == _ROW:
         names = {*_row_names(change.key or _COUNT.sub("", change.name)), _without_column_names(change.key)} - {""}
         return names | set(map(_with_uuid_hyphens, names))
@@ -181,4 +189,8 @@ def is_counted(change: Change) -> bool:
 
 def names_to_look_up(text: str) -> list[str]:
     """Return a normalized search text, and the marks of the commands that may have changed it without listing it."""
-    return [text, *(_UNLISTED + group for group in _first_words(text))]
+    plain = with_plain_i(text)
+    # Earlier releases indexed a name only as it was spelled. A dotted capital is most likely at the start of a word.
+    dotted = [plain[: found.start()] + DOTTED_I + plain[found.end() :] for found in _INITIAL_I.finditer(plain)]
+    unlisted = [_UNLISTED + group for spelling in (text, plain) for group in _first_words(spelling)]
+    return list(dict.fromkeys([text, plain, *dotted[:_SPELLINGS_MAX], *unlisted]))

@@ -32,6 +32,7 @@ from execution.store._commands.registry import PageCursor
 from execution.store._objects import name_index
 from execution.store._objects.name_index import RootRow
 from execution.store.connection import Connection
+from execution.text._letter_i import with_plain_i
 from execution.text.timestamps import format_timestamp
 from execution.views._history.changed_objects import (
     ChangedObject,
@@ -236,7 +237,7 @@ def _last_event_ms(row: RootRow) -> int:
 
 
 def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relevance | None:
-    if matching := [each for each in objects if name in names_of(each.change)]:
+    if matching := [each for each in objects if with_plain_i(name) in names_of(each.change)]:
         return _Relevance(Match.CERTAIN, matching)
     if indexed_names(objects).isdisjoint(names_to_look_up(name)):
         return None
