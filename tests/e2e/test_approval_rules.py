@@ -17,6 +17,7 @@ from tests.server.console.visitor import Visitor, text
 from tests.stage.starter import launching
 from tests.support.intents.wallet import SMALL
 from tests.support.intents.wallet import shop as shop
+from tests.support.overrides import last_values
 
 DAY_S = 86_400
 
@@ -185,7 +186,8 @@ async def test_invalid_rules_are_refused_with_the_cause(shop):
         ("--place mars", "eu, us"),
         ("--per 0s", "between"),
     ]:
-        done = await shop.desk.asks(*f"{SMALL} {options}".split())
+        valid = SMALL.replace("--intent refund", "") if "--intent" in options else SMALL
+        done = await shop.desk.asks(*last_values(*f"{valid} {options}".split()))
         assert done.error == "usage"
         assert expected in done.stdout
     assert "needs a budget" in (await shop.desk.asks(*SMALL.split()[:-2])).stdout
