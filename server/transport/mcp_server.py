@@ -27,6 +27,7 @@ from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import trace_context_to_store
 from server.agent_api._texts.nullable import with_nullable_options
+from server.agent_api._texts.portable_schemas import portable_schema
 from server.agent_api._texts.waiting import ContinueAsTask
 from server.agent_api.arguments import NESTING_MAX, QUERY_TOOL
 from server.agent_api.callers import Caller, TokenFile
@@ -134,9 +135,9 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
         find_task=find_task,
         instructions_for=instructions_of_caller,
     )
-    input_schemas = {tool.name: tool.input_schema for tool in tools.texts}
-    # Without this, the SDK lists every tool before each call over HTTP, to validate the call's headers.
-    server.get_tool_input_schema = input_schemas.get
+    # No published schema asks for an argument in a header. Without this, the SDK would list every tool before each
+    # call over HTTP, to look for one that does.
+    server.get_tool_input_schema = lambda name: None
     return server
 
 
@@ -297,7 +298,7 @@ def listed_tool(tool: ToolText) -> mcp_types.Tool:
         name=tool.name,
         title=tool.title,
         description=tool.description,
-        input_schema=with_nullable_options(tool.input_schema),
+        input_schema=portable_schema(with_nullable_options(tool.input_schema)),
         output_schema=dict(tool.output_schema),
         annotations=mcp_types.ToolAnnotations(
             title=tool.title,

@@ -468,6 +468,12 @@ def _parse_tool_result(told: GatewayResponse, form: type[Answer]) -> Answer:
             raise NoGatewayResponse("the result is invalid") from None
     if _error_code(told.document) == mcp_types.INTERNAL_ERROR or told.status == 200:
         raise NoGatewayResponse("the gateway failed")
+    if _error_code(told.document) == mcp_types.HEADER_MISMATCH:
+        fix = (
+            "The server misses an Mcp-* header of this request. Nothing was accepted. Ask the user to upgrade Remit on "
+            "the server, and to check that any proxy in front of it passes these headers on."
+        )
+        raise GatewayRefused(standard_refusal("gateway_elsewhere", fix=fix))
     raise GatewayRefused(standard_refusal("gateway_elsewhere"))
 
 

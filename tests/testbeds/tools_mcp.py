@@ -1,8 +1,8 @@
 """A stdio MCP server whose tools are in a JSON file: `tools_mcp.py FOLDER`. It needs no SDK, so it starts quickly.
 
-It lists FOLDER/tools.json in pages, and appends each request to FOLDER/requests. A call returns its arguments, or an
-error if they have `error`. With `exit`, the server exits instead of responding. FOLDER/initialize.json can
-replace members of the handshake's result, and FOLDER/result.json is the result of every call.
+It lists FOLDER/tools.json in pages, unless FOLDER/one_page exists, and appends each request to FOLDER/requests.
+A call returns its arguments, or an error if they have `error`. With `exit`, the server exits instead of responding.
+FOLDER/initialize.json can replace members of the handshake's result, and FOLDER/result.json is every call's result.
 """
 
 import json
@@ -22,9 +22,8 @@ def result(folder, method, params):
         return {"prompts": [{"name": "summarize"}]}
     if method == "tools/list":
         tools, start = json.loads((folder / "tools.json").read_text()), int(params.get("cursor", 0))
-        return {"tools": tools[start : start + PAGE]} | (
-            {"nextCursor": str(start + PAGE)} if tools[start + PAGE :] else {}
-        )
+        end = len(tools) if (folder / "one_page").exists() else start + PAGE
+        return {"tools": tools[start:end]} | ({"nextCursor": str(end)} if tools[end:] else {})
     if method != "tools/call":
         return {}
     arguments = params["arguments"]

@@ -84,5 +84,6 @@ REFUSED: dict[str, tuple[bytes, str]] = {
     "too large for a proxy": (reply(413, b"<html>"), "too_large_for_proxy"),
     "not there": (reply(404, b"<html>"), "gateway_elsewhere"),
     "forbidden by a front": (reply(403, b"{}"), "gateway_elsewhere"),
+    "a header is missing": (reply(400, rpc(error={"code": -32020, "message": "x"})), "gateway_elsewhere"),
     "not understood": (reply(400, rpc(error={"code": -32600, "message": "x"})), "gateway_elsewhere"),
 }

@@ -10,7 +10,6 @@ import re
 import subprocess
 import sys
 import threading
-import time
 import urllib.request
 from pathlib import Path
 from typing import Final
@@ -18,6 +17,7 @@ from typing import Final
 from server.agent_api._texts.tool_texts import publish_schema
 from tests.stage import starter
 from tests.support.services import wait_until
+from tests.testbeds.agents.conversion import until_offered
 from tests.testbeds.agents.isolation import start_loopback
 from tests.testbeds.agents.model import Call, Script
 from tests.testbeds.agents.programs import PROGRAMS, AgentProgram
@@ -90,28 +90,21 @@ class Journey:
         names = (each.name for each in model.api.tools(model.request))
         return sorted(name for name in names if re.search("note|salaries|propose_|query_", name))
 
-    def until_offered(self, name: str) -> Script:
-        """A program may begin its turn before its servers are connected. Each call makes it ask the model again."""
-        deadline_s = time.monotonic() + START_MAX_S
-        while self.program.model.find(name) is None and time.monotonic() < deadline_s:
-            time.sleep(2)
-            yield Call("not_a_tool", {"differs": deadline_s - time.monotonic()})
-
     def use_the_server_directly(self, seen: dict[str, object]) -> Script:
-        yield from self.until_offered("get_note")
+        yield from until_offered(self.program, "get_note")
         seen["offered"] = self.offered()
         for name in ("get_note", *BLOCKED, "save_note"):
             yield Call(self.program.tool_name("notes", name), {"text": "direct"})
 
     def start_before_remit(self, seen: dict[str, object]) -> Script:
-        yield from self.until_offered(STATUS)
+        yield from until_offered(self.program, STATUS)
         self.report["before_remit"] = {"offered": self.offered(), "status": (yield Call(STATUS))}
         self.start_remit()
 
     def use_the_server_through_remit(self, seen: dict[str, object]) -> Script:
         if self.remit is None:
             yield from self.start_before_remit(seen)
-        yield from self.until_offered("query_notes_get_note")
+        yield from until_offered(self.program, "query_notes_get_note")
         seen["offered"] = self.offered()
         seen["read"] = yield Call("query_notes_get_note", {"arguments": {"text": "seven green teas"}})
         for name in ("query_notes_get_salaries", "propose_notes_erase_note"):

@@ -199,6 +199,22 @@ class Opencode(AgentProgram):
         return f"{server}_{tool}"
 
 
+class OpencodeWithGemini(Opencode):
+    """opencode converts schemas differently for Google's API."""
+
+    name = "opencode-gemini"
+    api = GeminiContent()
+
+    def use_scripted_model(self):
+        super().use_scripted_model()
+        provider = {
+            "npm": "@ai-sdk/google",
+            "options": {"baseURL": f"{self.model.url}/v1beta", "apiKey": _NO_KEY},
+            "models": {"gemini-scripted": {}},
+        }
+        _update_json(self.config, model="own/gemini-scripted", provider={"own": provider})
+
+
 PROGRAMS: Final = {each.name: each for each in (ClaudeCode, Codex, GeminiCli, Opencode)}
 
 
