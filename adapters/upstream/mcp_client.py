@@ -82,6 +82,9 @@ START_S: Final = 120.0
 BUSY_S: Final = 600.0
 """An unresponsive server is not restarted this soon after a write began, because it may still be working on it."""
 PAGES_MAX: Final = 100
+PAUSES_MAX: Final = 10
+"""How often one read is continued, as in the SDK's client."""
+_PAUSE_S: Final = 0.25
 ROOTS_WAIT_S: Final = 5.0
 _ROOTS_APPLY_S: Final = 0.5
 """The protocol has no signal that a server has applied its roots. Until it has, it serves its arguments' folders."""
@@ -252,15 +255,36 @@ class McpServerConnection:
             with own.used_for(exchange), awaiting_response():
                 return session, await asyncio.wait_for(_list_all_tools(session), READ_S)
         except TimeoutError:
-            if self.url or asyncio.get_running_loop().time() - self.wrote_at_s > BUSY_S:
+            if self.url or self._busy_for_s() < 0:
                 self._replace(own)
-            raise Unprepared(FailureClass.TRANSIENT, ErrorCode.NO_ANSWER_IN_TIME) from None
+            advice = self.restart_advice()
+            raise Unprepared(FailureClass.TRANSIENT, ErrorCode.NO_ANSWER_IN_TIME, message=advice) from None
         except (MCPError, ValueError) as error:
             if not (exchange.reply and exchange.reply.status in keep_after):
                 self._replace(own)
             if isinstance(error, MCPError) and _has_session_ended(error, exchange.reply):
                 raise Unprepared(FailureClass.TRANSIENT, SESSION_ENDED, message=self._hide(error.message)) from None
             raise self._failure(own, exchange.reply, error) from None
+
+    def _busy_for_s(self) -> float:
+        return self.wrote_at_s + BUSY_S - asyncio.get_running_loop().time()
+
+    def restart_advice(self) -> str:
+        """Say when a process that has stopped responding is restarted, if it is now or if a write delays that."""
+        if self.url or self._current is None:
+            return ""
+        if self._current.retired:
+            return "Remit is restarting the server, so retry shortly."
+        if (busy_s := self._busy_for_s()) > 0:
+            wait = f"for {math.ceil(busy_s / 60)} more minutes" if busy_s > 60 else "for up to a minute"
+        elif any(call.is_write for call in self._current.running_calls):
+            wait = "until it gives up on that write's response"
+        else:
+            return ""
+        return (
+            f"The server may still be working on a write, so Remit will not restart it {wait}. If it hangs, an "
+            "operator can restart Remit, which interrupts that write: `remit service restart`, or `remit up` again."
+        )
 
     def _replace(self, own: _Session) -> None:
         """A second process must not run beside one that is still working, because they would share their files."""
@@ -421,6 +445,7 @@ class _CallState:
     task: asyncio.Task[CallResponse | Lost] | None = None
     exchange: _Exchange = field(default_factory=_Exchange)
     heard_at_s: float = 0.0
+    deadline_at_s: float = math.inf
 
 
 @dataclass(frozen=True)
@@ -455,7 +480,8 @@ class ToolCall:
             with awaiting_response():
                 while (result := await self._wait(self._quiet_in_s(deadline_s))) is None:
                     if self.judge or self._quiet_in_s(deadline_s) <= 0:
-                        return Lost(code=ErrorCode.NO_ANSWER_IN_TIME)
+                        advice = "" if self.judge else self.server.restart_advice()
+                        return Lost(code=ErrorCode.NO_ANSWER_IN_TIME, message=advice)
             return result
         finally:
             task.cancel()
@@ -471,6 +497,7 @@ class ToolCall:
 
     async def send(self, deadline_s: float) -> WriteOutcome:
         self.server.wrote_at_s = asyncio.get_running_loop().time()
+        self._state.deadline_at_s = self.server.wrote_at_s + deadline_s
         if not self.patient:
             return self._classify(await self.run(deadline_s))
         self._start()
@@ -549,26 +576,36 @@ class ToolCall:
         request = CallToolRequest(params=params)
         return await self.session.send_request(request, _TOOL_RESULT, progress_callback=note_progress)
 
-    async def _continue_with_roots(
-        self, params: CallToolRequestParams, paused: InputRequiredResult
-    ) -> CallToolResult | InputRequiredResult:
-        """A newer server pauses a call to ask for its roots. The second request continues that call."""
-        requests = paused.input_requests or {}
-        methods = {request.method for request in requests.values()}
-        if not self.server.roots or methods != {"roots/list"}:
-            return paused
-        responses = dict.fromkeys(requests, self.server._listed_roots())
-        continued = params.model_copy(update={"input_responses": responses, "request_state": paused.request_state})
-        return await self._send_request(continued)
+    async def _send_and_continue(self, params: CallToolRequestParams) -> CallToolResult | InputRequiredResult:
+        """A newer server pauses a call to ask for its roots, or to be asked again. A further request continues it.
+
+        A write is continued only with its roots, once, and before its attempt's deadline. After that, its
+        authorization may have ended.
+        """
+        is_write = self.judge is not None
+        result = await self._send_request(params)
+        for _ in range(1 if is_write else PAUSES_MAX):
+            if not isinstance(result, InputRequiredResult):
+                break
+            requests = result.input_requests or {}
+            wants_roots = self.server.roots and {request.method for request in requests.values()} == {"roots/list"}
+            if is_write and (not wants_roots or asyncio.get_running_loop().time() > self._state.deadline_at_s):
+                break
+            if requests and not wants_roots:
+                break
+            if not requests:
+                await asyncio.sleep(_PAUSE_S)
+            responses = dict.fromkeys(requests, self.server._listed_roots()) or None
+            update = {"input_responses": responses, "request_state": result.request_state}
+            result = await self._send_request(params.model_copy(update=update))
+        return result
 
     async def _await_response(self, own: _Session, exchange: _Exchange) -> CallResponse | Lost:
         trace: Any = trace_fields()
         params = CallToolRequestParams(name=self.tool, arguments=self.arguments, _meta=trace or None)
         try:
             with own.used_for(exchange), within_trace(trace):
-                result = await self._send_request(params)
-                if isinstance(result, InputRequiredResult):
-                    result = await self._continue_with_roots(params, result)
+                result = await self._send_and_continue(params)
         except MCPError as error:
             exchange.refused += refused_in_error(error)
             if _has_session_ended(error, exchange.reply):

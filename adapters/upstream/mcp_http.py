@@ -12,6 +12,7 @@ import httpx2
 
 from adapters.transport.network import LOOPBACK, NetworkSettings, is_certificate_error, tls_context
 from adapters.transport.responses import BODY_BYTES_MAX, Reply, retry_after_s
+from adapters.upstream._mcp_bodies import with_repaired_body
 from adapters.upstream._mcp_stdio import TOO_LARGE
 from adapters.upstream.calls import METHOD_KEEPING_REDIRECTS
 from adapters.upstream.responses import parse_json
@@ -57,7 +58,7 @@ def mcp_http_client(
         on_response(response.request.method, head)
 
     hooks = {"request": [prepare_request], "response": [report_response]}
-    return _new_http_client(network, contain_errors=True, event_hooks=hooks)
+    return _new_http_client(network, is_session=True, event_hooks=hooks)
 
 
 def _same_origin_target(sent: httpx2.URL, location: str | None) -> httpx2.URL | None:
@@ -135,25 +136,25 @@ def require_https(url: str) -> None:
 
 def outbound_transport(network: NetworkSettings) -> httpx2.AsyncBaseTransport:
     """Return a transport that uses the configured proxy and certificates, and limits response bodies."""
-    return _ProxyAwareTransport(network, contain_errors=False)
+    return _ProxyAwareTransport(network, is_session=False)
 
 
-def _new_http_client(network: NetworkSettings, *, contain_errors: bool = False, **options: Any) -> httpx2.AsyncClient:
+def _new_http_client(network: NetworkSettings, *, is_session: bool = False, **options: Any) -> httpx2.AsyncClient:
     timeout = httpx2.Timeout(CONNECT_S, read=IDLE_S)
-    transport = _ProxyAwareTransport(network, contain_errors=contain_errors)
+    transport = _ProxyAwareTransport(network, is_session=is_session)
     return httpx2.AsyncClient(transport=transport, trust_env=False, timeout=timeout, **options)
 
 
 class _ProxyAwareTransport(httpx2.AsyncBaseTransport):
     """Chooses the proxy for each host, and limits response bodies. The SDK limits the events of a stream itself.
 
-    contain_errors: turn a failed POST into a response. On an exception the SDK would end the session, and with it
-    every other call.
+    is_session: it carries an MCP session. Messages are then repaired, and a failed POST becomes a response. On an
+    exception the SDK would end the session, and with it every other call.
     """
 
-    def __init__(self, network: NetworkSettings, *, contain_errors: bool) -> None:
+    def __init__(self, network: NetworkSettings, *, is_session: bool) -> None:
         tls = tls_context(also=network.ca_file)
-        self._network, self._contain_errors = network, contain_errors
+        self._network, self._is_session = network, is_session
         self._direct = self._proxied = httpx2.AsyncHTTPTransport(verify=tls)
         if via := network.proxy:
             proxy = httpx2.Proxy(via.url, auth=via.login, ssl_context=tls if via.url.startswith("https:") else None)
@@ -164,14 +165,14 @@ class _ProxyAwareTransport(httpx2.AsyncBaseTransport):
         try:
             response = await transport.handle_async_request(request)
         except httpx2.TransportError as error:
-            if not self._contain_errors or request.method != "POST":
+            if not self._is_session or request.method != "POST":
                 raise
             cause = "the TLS certificate is not trusted" if is_certificate_error(error) else type(error).__name__
             return httpx2.Response(NO_RESPONSE, headers={CAUSE: cause})
-        if response.headers.get("content-type", "").lower().startswith("text/event-stream"):
-            return response
-        headers = [pair for pair in response.headers.raw if pair[0].lower() != b"content-encoding"]
-        return httpx2.Response(response.status_code, headers=headers, stream=_LimitedBody(response))
+        if not response.headers.get("content-type", "").lower().startswith("text/event-stream"):
+            headers = [pair for pair in response.headers.raw if pair[0].lower() != b"content-encoding"]
+            response = httpx2.Response(response.status_code, headers=headers, stream=_LimitedBody(response))
+        return with_repaired_body(response) if self._is_session else response
 
     async def aclose(self) -> None:
         await self._direct.aclose()

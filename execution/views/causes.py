@@ -68,7 +68,9 @@ _CAUSES: Final = {
 }
 _CAUSES_OF_OWN_INTENTS: Final = {
     "no_answer_in_time": "No response came in time. To wait longer, raise `timeout_s` for the system or the step in "
-    "the intent's file.",
+    "the intent's file. Remit restarts a local MCP server that hangs, but not within 10 minutes of a write or while it "
+    "waits for one. To do so sooner, restart Remit, which interrupts that write: `remit service restart`, or stop "
+    "`remit up` and start it again.",
     "http_403": "The system refused the request (HTTP 403). If its message does not say why, check the account's "
     "permissions, and any firewall in front of the system.",
 }

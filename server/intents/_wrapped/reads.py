@@ -73,10 +73,12 @@ def _with_advice(error: Unprepared, tool: WrappedTool) -> ReadFailed | Unprepare
     name, code = tool.declaration.name, error.code
     if code == ErrorCode.NO_ANSWER_IN_TIME:
         advice = (
-            f"The server sent no response within {_timeout_s(tool):g} seconds. Ask for less, or have an operator raise "
-            f"`timeout_s` under [systems] in the file of {name}."
+            f"The server sent no response in time. A read may take {_timeout_s(tool):g} seconds. Ask for less, or have "
+            f"an operator raise `timeout_s` under [systems] in the file of {name}."
         )
-        return ReadFailed("read_timeout", advice)
+        return ReadFailed("read_timeout", f"{advice} {error.message}".strip())
+    if code == "unexpected_response" and error.message:
+        return ReadFailed(code, error.message, retryable=True)
     if code == SIGN_IN_NEEDED:
         return ReadFailed(code, f"An operator must run `remit sign-in {name}`.")
     if code == SCOPE_NEEDED:
@@ -88,5 +90,6 @@ def _with_advice(error: Unprepared, tool: WrappedTool) -> ReadFailed | Unprepare
     if code in _NOT_STARTING:
         return ReadFailed(code, f"The server does not start. Tell the user: `remit wrap {name}` shows why.")
     if code == ErrorCode.CONNECTION_LOST:
-        return ReadFailed(code, "The server stopped during this read. The worker's log has the cause.", retryable=True)
+        cause = "The server stopped during this read, or its response was unreadable. The worker's log has the cause."
+        return ReadFailed(code, cause, retryable=True)
     return error

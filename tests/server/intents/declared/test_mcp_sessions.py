@@ -19,6 +19,7 @@ from execution.core.outcomes import Landed, Receipt, Unprepared
 from tests.repo.tree import ROOT
 from tests.support.intents.mcp_servers import serving
 from tests.support.waiting import until
+from tests.testbeds import asking_mcp
 from tests.testbeds.faulty_mcp import FaultyServer
 
 
@@ -187,6 +188,21 @@ async def test_slightly_malformed_responses_are_understood(faulty):
             response = await upstream.read(ToolRequest(tool="save", arguments={"line": line}))
             assert (response.text, response.is_error) == (text, is_error), line
     assert len(faulty.logged("start")) == 1
+
+
+@pytest.mark.parametrize(("deadline_s", "calls"), [(60, "drop\n"), (0, "")])
+async def test_a_write_that_asks_for_roots_is_continued_only_before_its_deadline(tmp_path, deadline_s, calls):
+    log = tmp_path / "calls"
+    log.touch()
+    async with connected(command=asking_mcp.command(log, "modern"), roots=[tmp_path], roots_wait_s=0) as upstream:
+        request = ToolRequest(tool="drop", arguments={"ask": "roots"}, patient=True)
+        prepared = await upstream.prepare(request, lambda response: Landed(receipt=Receipt(resource_id="1")))
+        await prepared.connect()
+        outcome = await prepared.send(deadline_s)
+        if getattr(outcome, "pending", None):
+            outcome = await outcome.pending(60)
+        await prepared.close()
+    assert (log.read_text(), isinstance(outcome, Landed)) == (calls, bool(calls))
 
 
 HOLDER = """import asyncio, sys
