@@ -16,6 +16,7 @@ from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed
 from execution.proposal import IntakeRefused
 from execution.text._copies.markup import absolute_url, plain_markup, without_optional_end_tags
+from execution.text._copies.metadata import without_metadata
 from execution.text._copies.pictures import UnusablePicture, convert_picture, picture_problem
 from execution.text._copies.sources import hosted_url, length_with_urls, picture_sources, stored_sources, text_length
 from execution.text._images import image_type
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 ReadPicture = Callable[[str], Awaitable[bytes | DownloadFailed]]
 _NAMED_MAX: Final = 8
+_NO_METADATA: Final = "Its pictures have no metadata, such as the camera, the location or a copyright notice."
 
 
 class CopyMaker:
@@ -111,6 +113,10 @@ class CopyMaker:
             raise UnusablePicture(f"it could not be read ({content.code})")
         if isinstance(content, DownloadFailed):
             raise UnusablePicture(content.reason)
+        stripped = await asyncio.to_thread(without_metadata, content)
+        if stripped != content and _NO_METADATA not in self._changes:
+            self._changes.append(_NO_METADATA)
+        content = stripped
         if problem := picture_problem(content, limit.formats, limit.bytes_max):
             converted = await asyncio.to_thread(convert_picture, content, limit.formats, limit.bytes_max)
             content = converted.content

@@ -22,6 +22,7 @@ from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.pictures import pictures_of
 from execution.sagas.publishing._planning.edit_summary import read_of
 from execution.sagas.publishing._planning.edit_text import edited_text
+from execution.sagas.publishing._site.downloads import download_with_retries
 from execution.sagas.publishing._site.target import site_of
 from execution.sagas.publishing._steps.draft_revision import approved_params
 from execution.sagas.publishing._steps.edited_values import description_of, edited_values
@@ -113,7 +114,7 @@ class ArticleSteps:
             return image_in_data_url(url) or DownloadFailed(reason="it is not a PNG, JPEG, GIF or WebP file")
         if sha256 := _stored_picture_at(context, url):
             return await ports.artifacts.get(artifact_ref(sha256))
-        return await library_of(ports, context).download(url)
+        return await download_with_retries(library_of(ports, context), url)
 
     def final_values(self, signed: Mapping[str, Any], pivot: Receipt) -> Mapping[str, Any] | None:
         if signed["occasion"] == Occasion.WITHDRAWAL:
@@ -271,7 +272,7 @@ async def _featured_image(ports: Ports, context: StepContext, change: _Change) -
     item = await library.image(change.media_id)
     if not isinstance(item, LibraryImage):
         return item or {}
-    content = await library.download(item.large_url or item.url)
+    content = await download_with_retries(library, item.large_url or item.url)
     if not isinstance(content, bytes):
         return {"picture_url": item.url}
     return {"picture": await _store(ports, context, content, image_type(content) or ""), "picture_url": item.url}
