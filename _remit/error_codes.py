@@ -214,6 +214,7 @@ class ErrorCode(StrEnum):
     UNREACHABLE = "unreachable"
     UNREADABLE_ANSWER = "unreadable_answer"
     UNSUPPORTED_STATEMENT = "unsupported_statement"
+    UPLOAD_NOT_STORED = "upload_not_stored"
     USAGE = "usage"
     USERS_ROUTE_BLOCKED = "users_route_blocked"
     VALUES_LOST = "values_lost"

@@ -25,7 +25,7 @@ from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, UnreadableResponse, integer_field, parse_object, text_field
 from adapters.wordpress import _media_lookup
 from adapters.wordpress.posts import candidate_slugs, digest_parts, error_code, parse_response_json
-from adapters.wordpress.refusals import DELETE, UPDATE, UPLOAD, classify_refusal
+from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classify_upload_refusal
 from adapters.wordpress.rest import API, PER_PAGE, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import (
@@ -354,7 +354,7 @@ def _present_result(found: MediaAttachment, rows: int, image: Image) -> Present:
 
 def _classify_upload_response(reply: Reply, image: Image) -> WriteOutcome:
     if reply.status != 201:
-        return classify_refusal(reply, UPLOAD)
+        return classify_upload_refusal(reply)
     found = parse_attachment(parse_response_json(reply.body))
     return Landed(receipt=found.receipt(_differing_fields(found, image)))
 

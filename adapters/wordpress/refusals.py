@@ -6,12 +6,14 @@ outcome unknown. WordPress rejects a disallowed upload with status 500 and store
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
 from adapters.transport.responses import Reply, classify_undocumented
-from adapters.wordpress.posts import error_code
+from adapters.wordpress.posts import error_code, parse_response_json
 from execution.core.outcomes import FailureClass, Refused, WriteOutcome
 
 Refusals = Mapping[tuple[int, str], Refused]
@@ -20,6 +22,7 @@ _NOT_AUTHENTICATED: Final = Refused(failure=FailureClass.PERMANENT, code=ErrorCo
 _NOT_PERMITTED: Final = Refused(failure=FailureClass.PERMANENT, code=ErrorCode.NOT_PERMITTED)
 _INVALID: Final = Refused(failure=FailureClass.BUSINESS, code="content_refused")
 _IMAGE: Final = Refused(failure=FailureClass.BUSINESS, code="image_refused")
+_NOT_STORED: Final = Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.UPLOAD_NOT_STORED)
 _ALTERED: Final = Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.ALTERED_ON_THE_WAY)
 _BUSY: Final = Refused(failure=FailureClass.TRANSIENT, code=ErrorCode.BUSY)
 _GONE: Final = Refused(failure=FailureClass.CONFLICT, code=ErrorCode.GONE)
@@ -29,6 +32,10 @@ _ROLE: Final = ("rest_cannot_create", "rest_cannot_edit", "rest_cannot_edit_othe
 _PART_ROLE: Final = ("rest_cannot_manage_templates", "rest_cannot_manage_widgets", "rest_cannot_update")
 _FORM: Final = ("rest_invalid_param", "rest_missing_callback_param", "rest_invalid_json", "empty_content")
 _PLUGIN_FORM: Final = ("remit_invalid_canonical", "remit_invalid_redirect", "remit_seo_unsupported")
+_ABOUT_STORAGE: Final = re.compile(
+    r"/uploads\b|/\d{4}/\d\d(?!\d)|create directory|could not be moved|File is empty|failed upload test", re.ASCII
+)
+"""WordPress translates its messages, but one about its uploads folder names that folder in every language."""
 
 _WRITE: Final[Refusals] = {
     **{(401, code): _NOT_AUTHENTICATED for code in (*_LOGIN, *_ROLE)},
@@ -69,6 +76,7 @@ UPLOAD: Final[Refusals] = {
     },
     (412, "rest_upload_hash_mismatch"): _ALTERED,
     (500, "rest_upload_sideload_error"): _IMAGE,
+    (500, "rest_upload_file_error"): _NOT_STORED,
 }
 CREATE_TAG: Final[Refusals] = _WRITE
 CREATE_CATEGORY: Final[Refusals] = {
@@ -81,3 +89,22 @@ DELETE: Final[Refusals] = _REMOVE
 def classify_refusal(reply: Reply, refusals: Refusals) -> WriteOutcome:
     """Classify a response as a documented refusal, or by what an undocumented one proves."""
     return refusals.get((reply.status, error_code(reply.body, reply.status))) or classify_undocumented(reply)
+
+
+def classify_upload_refusal(reply: Reply) -> WriteOutcome:
+    """WordPress has one code for a file that it refuses and for one that it fails to store. Only the message differs.
+
+    A failure to store can pass, as when two uploads both try to create the month's folder.
+    """
+    outcome = classify_refusal(reply, UPLOAD)
+    if outcome not in (_IMAGE, _NOT_STORED):
+        return outcome
+    message = _error_message(reply)
+    is_not_stored = outcome == _NOT_STORED or (reply.status == 500 and _ABOUT_STORAGE.search(message))
+    return replace(_NOT_STORED if is_not_stored else _IMAGE, message=message)
+
+
+def _error_message(reply: Reply) -> str:
+    body = parse_response_json(reply.body)
+    message = body.get("message") if isinstance(body, dict) else None
+    return message if isinstance(message, str) else ""

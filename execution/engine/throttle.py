@@ -63,6 +63,7 @@ _ONE_REQUEST: Final = frozenset(
         ErrorCode.RACED,
         ErrorCode.NOT_YET_VISIBLE,
         ErrorCode.ALTERED_ON_THE_WAY,
+        ErrorCode.UPLOAD_NOT_STORED,
         ErrorCode.HTTP_500,
     }
 )

@@ -126,6 +126,9 @@ _FAILURES: Final = {
     "already_unpublished": "The post is no longer published, so there is nothing to take down.",
     "markup_stripped": "Saving the post would make WordPress remove markup that should stay or be restored, such as an "
     "embed. An administrator must give Remit's account the unfiltered_html capability, or make this change by hand.",
+    "upload_not_stored": "WordPress could not store a picture, although Remit tried several times. The picture is not "
+    "the cause. The site's administrator must check that its uploads folder is writable and its disk is not full. Then "
+    "propose the article again.",
     "cannot_edit_pages": "The WordPress account may not edit pages. An administrator must give it the Editor role.",
 }
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import time
 
 import httpx
 
@@ -138,3 +139,22 @@ async def test_a_kill_and_a_lost_response_leave_one_copy_of_each_picture(wordpre
     assert [image.alt for image in wordpress.images()[before:]] == [name, f"Sent {name}"]
     assert len(list((wordpress.directory / "site/wp-content/uploads").rglob(f"*{name}*"))) == 2
     assert len(host.requests) == 1
+
+
+async def test_an_uploads_folder_that_cannot_be_created_is_named_as_the_cause(wordpress, smtp, tmp_path):
+    home = real_home(tmp_path, wordpress, smtp)
+    home.issue()
+    month = wordpress.directory / "site/wp-content/uploads" / time.strftime("%Y/%m", time.gmtime())
+    uploaded_by_a_person(wordpress, fresh_name(), png(1))  # creates the folder, with the site as its owner
+    moved = month.rename(month.with_name("moved"))
+    month.touch()
+    try:
+        async with agent(home, "--no-worker") as writer:
+            with working(home):
+                article = {"article_id": fresh_name(), "version": 1, "site": "blog", "title": fresh_name()}
+                status = await settled(writer, **article, content=f"![Jam]({data_url(png(2))})")
+    finally:
+        month.unlink()
+        moved.rename(month)
+    assert (status["state"], status["error_code"]) == ("FAILED", "upload_not_stored"), status
+    assert ("uploads folder" in status["say_to_user"], "Unable to create directory" in str(status)) == (True, True)

@@ -45,6 +45,9 @@ from execution.core.transitions import Trigger as T
 PENDING_POLL_MIN_S: Final = 1.0
 PENDING_POLL_MAX_S: Final = 300.0
 
+_FEW_TRIES: Final = frozenset({ErrorCode.UPLOAD_NOT_STORED})
+"""Refusals that either pass within seconds or need an administrator, so waiting as for an outage would not help."""
+
 
 @fast_init
 @dataclass(frozen=True, kw_only=True)
@@ -150,10 +153,12 @@ def after_response(at: StepState, answer: WriteOutcome, jitter: float) -> StepDe
             return _decision_for_unknown_outcome(code, outage=at.waits_out_outage(code))
         case Unsent(code=code, retry_after_s=asked):
             return _retry_or_fail(at, code, asked, jitter, outage=True)
+        case Refused(code=code) if code in _FEW_TRIES and at.is_transient(answer) and not at.retry.allows(at.attempts):
+            return after_response(at, replace(answer, failure=FailureClass.PERMANENT), jitter)
         case Refused(code=code, retry_after_s=asked) if at.is_transient(answer):
             # The lookup before the next attempt must be late enough to see this write, should it have been applied.
             wait_s = max(bounded_retry_after_s(asked), at.fresh_in_s if at.refusal else 0.0)
-            return _retry_or_fail(at, code, wait_s, jitter, outage=True)
+            return _retry_or_fail(at, code, wait_s, jitter, outage=code not in _FEW_TRIES)
         case Refused(failure=FailureClass.UNKNOWN, code=code) | Lost(code=code):
             return _decision_for_unknown_outcome(
                 code, outage=at.unproven > 0 and at.waits_out_outage(code)

@@ -24,6 +24,8 @@ from execution.store._commands import artifacts, attachments
 from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
 
+_UPLOAD_FAILURES: Final = (ErrorCode.UPLOAD_NOT_STORED, "image_refused")
+"""Only the site's message tells their causes apart."""
 _EXCERPT_CHARS_MAX: Final = 1_000
 
 
@@ -78,9 +80,10 @@ def system_messages(conn: Connection, saga: SagaState) -> tuple[SystemMessage, .
             return SystemMessage(step=step, code=ErrorCode.QUESTION_REFUSED, text=question), *error
         return error
     unsuccessful = [row for row in saga.members if row.state is not State.SUCCESS or has_stopped_early(saga.root)]
-    newest = (
-        attachments.newest_digests(conn, saga.root.command_id) if unsuccessful and _is_custom_intent_saga(saga) else {}
-    )
+    if not unsuccessful:
+        return ()
+    is_explained = _is_custom_intent_saga(saga) or any(row.error_code in _UPLOAD_FAILURES for row in unsuccessful)
+    newest = attachments.newest_digests(conn, saga.root.command_id) if is_explained else {}
     return tuple(dict.fromkeys(message for row in unsuccessful for message in _step_messages(conn, row, newest)))
 
 

@@ -119,6 +119,44 @@ async def test_an_upload_limit_fails_the_command_without_a_review(world):
     assert (view.state, view.error_code, view.reviews) == ("FAILED", "request_too_large", ())
 
 
+def upload_error(message, code="rest_upload_sideload_error"):
+    return json.dumps({"code": code, "message": message, "data": {"status": 500}})
+
+
+NO_FOLDER = "Unable to create directory wp-content/uploads/2027/01. Is its parent directory writable by the server?"
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        upload_error(NO_FOLDER),
+        upload_error("无法创建目录 media/2027/01。它的父目录是否可以被服务器写入？"),  # noqa: RUF001 (Chinese punctuation)
+        upload_error("The uploaded file could not be moved to files."),
+        upload_error("Could not open file handle.", "rest_upload_file_error"),
+    ],
+)
+async def test_an_upload_that_the_site_fails_to_store_once_is_repeated(world, body):
+    world.arm(f"{API}/media", FaultKind.STATUS_BEFORE, status=500, body=body)
+    await world.published(await illustrated(world))
+    assert len(world.sandbox.effects()["media"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("message", "code", "advice"),
+    [(NO_FOLDER, "upload_not_stored", "uploads folder"), ("No image/png, please.", "image_refused", "format")],
+)
+async def test_an_upload_that_keeps_failing_ends_with_its_cause(tmp_path, message, code, advice):
+    async with world_at(tmp_path, bounds=Bounds()) as world:  # the site's time limits are unknown
+        world.arm(f"{API}/media", FaultKind.STATUS_BEFORE, status=500, body=upload_error(message), left=0)
+        view = await world.settle(await world.accepted(await illustrated(world)))
+        attempts = (await world.saga(view.command_id)).attempts
+    assert (view.state, view.error_code, view.reviews) == ("FAILED", code, ())
+    assert [each.text for each in view.messages] == [message]
+    assert advice in repr(view)
+    assert ("smaller file" in repr(view)) == (code == "image_refused")
+    assert len(attempts) == (1 if code == "image_refused" else 5)
+
+
 async def test_a_blocked_upload_names_the_firewall_without_a_review(tmp_path):
     async with world_at(tmp_path, bounds=Bounds()) as world:
         world.arm(f"{API}/media", FaultKind.STATUS_BEFORE, status=403, body="<html>Blocked</html>")
