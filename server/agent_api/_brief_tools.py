@@ -16,10 +16,10 @@ from server.agent_api._wrapped import PROPOSES, WrappedProposeTool, WrappedQuery
 from server.agent_api.offers import QUERY, ProposeTool, ToolText
 
 _PLAN: Final = (
-    "For two or more writes: one approval, run in order, undone on failure if possible. A call has a "
+    "For 2+ writes: one approval, run in order, undone on failure if possible. A call has a "
     "propose_* tool and its inner `arguments`. `use` copies from an earlier call's result (from 1) by JSON pointer."
 )
-_UNDO: Final = "Undo a command or plan, or withdraw an unfinished one. Prefer this to writing old values back."
+_UNDO: Final = "Undo or withdraw a command or plan. Prefer this to writing old values back."
 _STATUS: Final = "Get a status, or find commands. until=done waits through approval; count up `attempt`."
 _STATUS_OPTIONS: Final = ("command_id", "until", "attempt", "cursor", "search", "detail")
 _SELDOM_NEEDED: Final = ("preview", "wait_seconds")
