@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Final
 
-import httpx2
 from mcp_types import jsonrpc_message_adapter
 
 from adapters.transport.responses import BODY_BYTES_MAX
@@ -18,41 +17,26 @@ _END_BYTES_MAX: Final = 4
 _DATA: Final = b"data:"
 
 
-def with_repaired_body(response: httpx2.Response) -> httpx2.Response:
-    """Return a response with the same head. The body of an error keeps its form, by which it is classified."""
-    media_type = response.headers.get("content-type", "").lower()
-    is_stream = media_type.startswith("text/event-stream")
-    if response.status_code != 200 or not (is_stream or media_type.startswith("application/json")):
-        return response
-    headers = [pair for pair in response.headers.raw if pair[0].lower() != b"content-encoding"]
-    return httpx2.Response(200, headers=headers, stream=_RepairedBody(response, is_stream=is_stream))
+async def repaired_json(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield a body that consists of one message."""
+    body = b"".join([chunk async for chunk in chunks])
+    yield _repaired_response(body) or body
 
 
-class _RepairedBody(httpx2.AsyncByteStream):
-    def __init__(self, response: httpx2.Response, *, is_stream: bool) -> None:
-        self._response = response
-        self._is_stream = is_stream
-
-    async def __aiter__(self) -> AsyncIterator[bytes]:
-        if not self._is_stream:
-            body = await self._response.aread()
-            yield _repaired_response(body) or body
-            return
-        pending = bytearray()
-        async for chunk in self._response.aiter_bytes():
-            searched = max(0, len(pending) - _END_BYTES_MAX)
-            pending += chunk
-            while end := _END_OF_EVENT.search(pending, searched):
-                yield _repaired_event(bytes(pending[: end.end()]))
-                del pending[: end.end()]
-                searched = 0
-            if len(pending) > BODY_BYTES_MAX:  # the SDK refuses an event of this size once it sees it
-                yield bytes(pending)
-                pending.clear()
-        yield bytes(pending)
-
-    async def aclose(self) -> None:
-        await self._response.aclose()
+async def repaired_events(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield each event of a stream as soon as it is complete."""
+    pending = bytearray()
+    async for chunk in chunks:
+        searched = max(0, len(pending) - _END_BYTES_MAX)
+        pending += chunk
+        while end := _END_OF_EVENT.search(pending, searched):
+            yield _repaired_event(bytes(pending[: end.end()]))
+            del pending[: end.end()]
+            searched = 0
+        if len(pending) > BODY_BYTES_MAX:  # the SDK refuses an event of this size once it sees it
+            yield bytes(pending)
+            pending.clear()
+    yield bytes(pending)
 
 
 def _repaired_event(event: bytes) -> bytes:

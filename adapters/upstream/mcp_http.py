@@ -12,7 +12,7 @@ import httpx2
 
 from adapters.transport.network import LOOPBACK, NetworkSettings, is_certificate_error, tls_context
 from adapters.transport.responses import BODY_BYTES_MAX, Reply, retry_after_s
-from adapters.upstream._mcp_bodies import with_repaired_body
+from adapters.upstream._mcp_bodies import repaired_events, repaired_json
 from adapters.upstream._mcp_stdio import TOO_LARGE
 from adapters.upstream.calls import METHOD_KEEPING_REDIRECTS
 from adapters.upstream.responses import parse_json
@@ -169,32 +169,48 @@ class _ProxyAwareTransport(httpx2.AsyncBaseTransport):
                 raise
             cause = "the TLS certificate is not trusted" if is_certificate_error(error) else type(error).__name__
             return httpx2.Response(NO_RESPONSE, headers={CAUSE: cause})
-        if not response.headers.get("content-type", "").lower().startswith("text/event-stream"):
-            headers = [pair for pair in response.headers.raw if pair[0].lower() != b"content-encoding"]
-            response = httpx2.Response(response.status_code, headers=headers, stream=_LimitedBody(response))
-        return with_repaired_body(response) if self._is_session else response
+        media_type = response.headers.get("content-type", "").lower()
+        is_repaired = self._is_session and response.status_code == 200  # an error is classified by its own form
+        if media_type.startswith("text/event-stream"):
+            return _with_body(response, repaired_events(response.aiter_bytes())) if is_repaired else response
+        body = _limited_body(response)
+        if is_repaired and media_type.startswith("application/json"):
+            body = repaired_json(body)
+        return _with_body(response, body)
 
     async def aclose(self) -> None:
         await self._direct.aclose()
         await self._proxied.aclose()
 
 
-class _LimitedBody(httpx2.AsyncByteStream):
-    """A decompressed body that fails once it passes the limit."""
+async def _limited_body(response: httpx2.Response) -> AsyncIterator[bytes]:
+    """Yield the decompressed body, and fail once it passes the limit."""
+    size = 0
+    try:
+        async for chunk in response.aiter_bytes():
+            size += len(chunk)
+            if size > BODY_BYTES_MAX:
+                raise httpx2.StreamError(TOO_LARGE)
+            yield chunk
+    except httpx2.RequestError as error:  # only on a StreamError does the SDK keep the session
+        raise httpx2.StreamError(type(error).__name__) from None
 
-    def __init__(self, response: httpx2.Response) -> None:
+
+def _with_body(response: httpx2.Response, chunks: AsyncIterator[bytes]) -> httpx2.Response:
+    """Return the response with another body, which is not compressed."""
+    headers = [pair for pair in response.headers.raw if pair[0].lower() != b"content-encoding"]
+    return httpx2.Response(response.status_code, headers=headers, stream=_Body(response, chunks))
+
+
+class _Body(httpx2.AsyncByteStream):
+    """Chunks that are made from a response, which is closed with them."""
+
+    def __init__(self, response: httpx2.Response, chunks: AsyncIterator[bytes]) -> None:
         self._response = response
+        self._chunks = chunks
 
-    async def __aiter__(self) -> AsyncIterator[bytes]:
-        size = 0
-        try:
-            async for chunk in self._response.aiter_bytes():
-                size += len(chunk)
-                if size > BODY_BYTES_MAX:
-                    raise httpx2.StreamError(TOO_LARGE)
-                yield chunk
-        except httpx2.RequestError as error:  # only on a StreamError does the SDK keep the session
-            raise httpx2.StreamError(type(error).__name__) from None
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return self._chunks
 
     async def aclose(self) -> None:
         await self._response.aclose()

@@ -162,7 +162,7 @@ def _own_keywords(schema: Mapping[str, Any]) -> Schema:
     for limit, exclusive in (("minimum", "exclusiveMinimum"), ("maximum", "exclusiveMaximum")):
         if isinstance(own.get(exclusive), bool) and own.pop(exclusive) and limit in own:
             own[exclusive] = own.pop(limit)
-    if "pattern" in own and not _is_readable(own["pattern"]):
+    if "pattern" in own and not _is_readable(str(own["pattern"])):
         pattern = own.pop("pattern")
         own = with_note(own, f"Must match {pattern}")
     return own
